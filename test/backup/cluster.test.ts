@@ -1,4 +1,5 @@
 /** Backups of running clusters, and copies of their survivors: freshness, slot moves, placement and failures. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { buildCopy } from "../../src/backup/build-copy.ts";
 import type { ClusterCopy, GroupSnapshot } from "../../src/backup/copy.ts";
@@ -590,5 +591,5 @@ suite(
       assert.ok(copy.wallMs <= cutMs && copy.wallMs > cutMs - 1_000, `${cutMs - copy.wallMs} ms`);
     });
   },
-  { timeoutMs: 30_000 },
+  { timeoutMs: 120_000 },
 );

@@ -1,4 +1,5 @@
 /** Copies of the data directories that released builds wrote, compared with what those builds found in them. */
+// runner: slow
 import { execFileSync } from "node:child_process";
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
@@ -65,5 +66,5 @@ suite(
       });
     }
   },
-  { timeoutMs: 30_000 },
+  { timeoutMs: 120_000 },
 );

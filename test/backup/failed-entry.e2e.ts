@@ -1,4 +1,5 @@
 /** Follows "An entry cannot be applied" in `docs/backup.md`, with a build in which creating one key throws [R4]. */
+// runner: release
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import * as assert from "uvu/assert";

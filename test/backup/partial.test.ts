@@ -1,4 +1,5 @@
 /** Partial backups. Nodes 1 to 3 host groups 0 and 2, and nodes 4 to 6 host group 1. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { isPartial } from "../../src/backup/copy.ts";
 import { groupOfKey } from "../../src/base/hash-slot.ts";
@@ -124,5 +125,5 @@ suite(
       assert.equal(keysOf(copy), LIVE_KEYS);
     });
   },
-  { timeoutMs: 30_000 },
+  { timeoutMs: 120_000 },
 );

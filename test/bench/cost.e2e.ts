@@ -1,4 +1,5 @@
 /** Enforces the budget of function calls per lock/unlock pair. Unlike CPU time, the count repeats on a busy machine. */
+// runner: release
 // runner: same-node (call counts depend on the Node version)
 import * as assert from "uvu/assert";
 import { countCalls, total } from "../../bench/cost/cost.ts";

@@ -1,4 +1,5 @@
 /** The options and the arithmetic of the deployments benchmark. */
+// runner: slow
 import * as assert from "uvu/assert";
 import type { Sample } from "../../bench/deployments/load.ts";
 import { planError, readPlan } from "../../bench/deployments/plan.ts";

@@ -1,4 +1,5 @@
 /** Finding the block device whose written sectors the peer comparison reports. */
+// runner: slow
 import { randomBytes } from "node:crypto";
 import {
   closeSync,

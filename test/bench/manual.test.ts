@@ -1,4 +1,5 @@
 /** The manual's benchmark tables come from reports of one machine. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { withResults } from "../../bench/manual/page.ts";
 import type { Report } from "../../bench/results.ts";

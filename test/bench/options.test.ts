@@ -1,4 +1,5 @@
 /** The command line of `npm run bench`. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { parseOptions } from "../../bench/options.ts";
 import { DEFAULT_PARTS } from "../../bench/peers/parts.ts";

@@ -1,4 +1,5 @@
 /** Calculations, parsing and charts of the peer comparison. */
+// runner: slow
 import { spawnSync } from "node:child_process";
 import fc from "fast-check";
 import * as assert from "uvu/assert";

@@ -1,4 +1,5 @@
 /** Parsing of V8 profiles. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { selfTimes } from "../../bench/profile.ts";
 import { suite } from "../support/suite.ts";

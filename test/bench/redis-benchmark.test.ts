@@ -1,4 +1,5 @@
 /** The arguments passed to `redis-benchmark`, and the parsing of its output. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { loadArguments, parseCsv } from "../../bench/redis/redis-benchmark.ts";
 import { suite } from "../support/suite.ts";

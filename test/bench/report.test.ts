@@ -1,4 +1,5 @@
 /** The tables of a benchmark run, and how they mark targets as met or missed. */
+// runner: slow
 import * as assert from "uvu/assert";
 import {
   comparisonTable,

@@ -1,4 +1,5 @@
 /** Medians, quantiles and ratios of benchmark rounds. */
+// runner: slow
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import { median, quantile, ratios, summarize } from "../../bench/statistics.ts";

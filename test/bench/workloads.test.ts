@@ -1,4 +1,5 @@
 /** Runs the workloads of the peer comparison against minimal fake lock services. */
+// runner: slow
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";

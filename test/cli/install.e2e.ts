@@ -3,6 +3,7 @@
  * come from the registry or npm's cache. The git URL points to a new repository that contains a copy of this
  * one's files.
  */
+// runner: release
 // runner: slow
 // runner: online
 import { execFileSync } from "node:child_process";

@@ -1,4 +1,5 @@
 /** Runs `paxlock move` against real nodes, and checks how other commands and the HTTP port report the new groups. */
+// runner: release
 import * as assert from "uvu/assert";
 import type { Layout, MoveProgress } from "../../src/cli/admin/layout.ts";
 import { ManagedProcess } from "../support/managed-process.ts";

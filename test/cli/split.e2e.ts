@@ -1,4 +1,5 @@
 /** Tests a split from the command line and with a TLS client. `cluster/split/splitting.e2e.ts` splits a cluster under load. */
+// runner: release
 import { join } from "node:path";
 import * as assert from "uvu/assert";
 import { taken, textOf } from "../support/moves.ts";

@@ -1,4 +1,5 @@
 /** `paxlock status` while all clients use one node. */
+// runner: release
 // runner: timed (saturates a node)
 import * as assert from "uvu/assert";
 import { ManagedProcess } from "../support/managed-process.ts";

@@ -1,4 +1,5 @@
 /** Long waits continue on another node when their node stops gracefully. */
+// runner: release
 // runner: timed-light (requests must finish within their timeout)
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";

@@ -1,4 +1,5 @@
 /** Every way in which clients and operators learn that a real node cannot serve. It needs strace and root. */
+// runner: release
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { Redis } from "ioredis";

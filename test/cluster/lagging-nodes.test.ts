@@ -1,4 +1,5 @@
 /** Faults that need a node to be behind: stalled links, late checkpoints and an outdated copy of group 0. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { ByteWriter } from "../../src/base/bytes.ts";
 import type { NodeId } from "../../src/base/ids.ts";

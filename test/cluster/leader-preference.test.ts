@@ -1,4 +1,5 @@
 /** PAXOS.PREFER and PAXOS.HANDOVER: where the leaders go, and that they stay there. */
+// runner: slow
 import * as assert from "uvu/assert";
 import type { NodeId } from "../../src/base/ids.ts";
 import type { MapReply } from "../../src/base/reply.ts";

@@ -1,4 +1,5 @@
 /** `--hold-feature-level` and PAXOS.UPGRADE CONFIRM. `upgrade/rolling.e2e.ts` rolls back to a real earlier release. */
+// runner: slow
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import type { NodeId } from "../../src/base/ids.ts";

@@ -1,4 +1,5 @@
 /** Nodes that join and leave, and how they fetch log entries, snapshots and scripts. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { ReadFailure } from "../../src/base/ports.ts";
 import { OK } from "../../src/base/reply.ts";

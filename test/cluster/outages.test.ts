@@ -1,4 +1,5 @@
 /** Which failures make a node unready. Groups 0 and 1 have slots; their voters are nodes 1 to 3 and nodes 4 to 6. */
+// runner: slow
 import * as assert from "uvu/assert";
 import type { NodeId } from "../../src/base/ids.ts";
 import { ClusterWorld } from "../replica/cluster-world.ts";

@@ -1,4 +1,5 @@
 /** PAXOS.REMOVENODE CHECK and DRAIN, and a removal that overlaps the start of placement. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { OK } from "../../src/base/reply.ts";
 import { REMOVE_SEVERAL } from "../../src/commands/paxos/paxos-members.ts";

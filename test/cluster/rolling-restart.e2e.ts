@@ -1,4 +1,5 @@
 /** A rolling upgrade under load. A checkout without earlier releases upgrades to a copy of itself with one more feature. */
+// runner: release
 // runner: timed (a request may need only one retry)
 // runner: online (installs the packages of an earlier release)
 import {

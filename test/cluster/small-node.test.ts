@@ -1,4 +1,5 @@
 /** If one node has less memory than the others, its limit applies to the whole cluster. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { KeySlots } from "../../src/base/key-slots.ts";
 import { OK } from "../../src/base/reply.ts";

@@ -1,4 +1,5 @@
 /** PAXOS.STATUS BEFORE-STOP: nodes that ask at the same time never take a majority away together. */
+// runner: slow
 import * as assert from "uvu/assert";
 import type { NodeId } from "../../src/base/ids.ts";
 import { STOP_PERMIT_MS } from "../../src/base/limits.ts";

@@ -1,4 +1,5 @@
 /** The two checks that an orchestrator uses to keep a majority running: whether a node votes, and whether it may stop. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { OK } from "../../src/base/reply.ts";
 import { CAUGHT_UP_LAG_MAX } from "../../src/cluster/leaders/leadership-policy.ts";

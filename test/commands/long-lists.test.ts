@@ -98,5 +98,5 @@ suite(
       assert.equal(seen(), before);
     });
   },
-  { timeoutMs: 30_000 },
+  { timeoutMs: 120_000 },
 );

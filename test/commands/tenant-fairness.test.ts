@@ -1,4 +1,5 @@
 /** Tenant isolation within a group: each tenant has its own script cache and is charged for its work. */
+// runner: slow
 import * as assert from "uvu/assert";
 import {
   LOADED_SCRIPTS_MAX,

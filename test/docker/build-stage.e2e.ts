@@ -3,6 +3,7 @@
  * network access in the test environment. It uses the checkout's packages, and runs npm's install only as a dry
  * run.
  */
+// runner: release
 // runner: online
 import { cpSync, readFileSync } from "node:fs";
 import { join } from "node:path";

@@ -6,6 +6,7 @@
  * from local files, and the npm install stage is skipped (`APP=checkout`). `build-stage.e2e.ts` tests that
  * stage.
  */
+// runner: release
 // runner: slow
 import {
   cpSync,

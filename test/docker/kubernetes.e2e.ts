@@ -1,4 +1,5 @@
 /** The procedures of `docs/kubernetes.md`, with processes in place of pods. One lock is held throughout. */
+// runner: release
 import { X509Certificate } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -2,6 +2,7 @@
  * Checks the files for Kubernetes, Docker Compose and Grafana. Their fields must be valid, and their settings
  * must be consistent with each other, with the node's options and with its shutdown sequence.
  */
+// runner: slow
 import { existsSync, readdirSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import type { PodDisruptionBudget } from "kubernetes-types/policy/v1.d.ts";

@@ -1,6 +1,7 @@
 /**
  * Tests the configuration files in `docker/` with the real programs: HAProxy as a load balancer, and Prometheus alerts.
  */
+// runner: release
 // runner: timed (slow commits would raise an alert)
 import { createSocket } from "node:dgram";
 import { once } from "node:events";

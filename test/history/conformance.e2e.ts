@@ -1,4 +1,5 @@
 /** Every sink must keep [H1] with the production outbox and export loop, whichever step of its work fails. */
+// runner: release
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";

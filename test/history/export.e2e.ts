@@ -2,6 +2,7 @@
  * Real nodes export their history to real sinks. `HISTORY_OPERATIONS=100000` raises the number of lock operations in
  * the test with failures.
  */
+// runner: release
 // runner: timed (needs both cores)
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,4 +1,5 @@
 /** PostgreSQL as it is operated: with locked tables, dumps, rotated logins, a pooler and `paxlock history check`. */
+// runner: release
 // runner: timed-light (uses short statement timeouts)
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

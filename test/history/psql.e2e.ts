@@ -1,4 +1,5 @@
 /** Gives the same URLs to psql and to Paxlock, and compares the server, the user and the encryption that they get. */
+// runner: release
 import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { appendFileSync, chownSync, cpSync, rmSync, statSync, writeFileSync } from "node:fs";

@@ -1,4 +1,5 @@
 /** Checks the rules of `docs/writing-a-client.md` for the files in `docs/examples`, the TypeScript client and the CLI. */
+// runner: release
 // runner: timed-light (checks when leases are renewed and lost)
 // runner: online
 import { setTimeout as sleep } from "node:timers/promises";

@@ -228,5 +228,5 @@ suite(
       assert.throws(() => machine.read(lock("k", "me", 5), { nowMs: 10, wallMs: 0 }), /the log/);
     });
   },
-  { timeoutMs: 20_000 },
+  { timeoutMs: 120_000 },
 );

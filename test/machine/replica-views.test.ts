@@ -1,4 +1,5 @@
 /** [Q1] Reads, subscribers, restarts and the log's encoding must not change what a replica computes from client commands. */
+// runner: slow
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";

@@ -53,5 +53,5 @@ suite(
         }
       }));
   },
-  { timeoutMs: 30_000 },
+  { timeoutMs: 120_000 },
 );

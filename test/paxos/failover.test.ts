@@ -2,6 +2,7 @@
  * How long a group with default options is without a confirmed leader after the leader's process is killed. The time
  * is simulated, with the delays of three machines in one data centre, or of one busy machine.
  */
+// runner: slow
 import * as assert from "uvu/assert";
 import { Heap, NOT_IN_HEAP } from "../../src/base/heap.ts";
 import { Prng } from "../../src/base/prng.ts";

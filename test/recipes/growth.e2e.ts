@@ -1,4 +1,5 @@
 /** Runs the ioredis recipe for the Cluster port while hash slots move to new nodes. */
+// runner: release
 // runner: timed (six nodes under load must reply within the recipe's timeouts)
 import { suite } from "../support/suite.ts";
 import { surviveGrowth } from "./growth.ts";

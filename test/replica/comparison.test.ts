@@ -1,4 +1,5 @@
 /** Replicas compare themselves. Only the production check looks at their state here. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { VERIFY_STEP } from "../../src/admin/replies.ts";
 import { present } from "../../src/base/assert.ts";

@@ -1,4 +1,5 @@
 /** A distant follower answers after one round trip, and nobody can then read an older state. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { OK } from "../../src/base/reply.ts";
 import { NO_OP } from "../../src/group/no-op.ts";

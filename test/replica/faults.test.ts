@@ -2,6 +2,7 @@
  * Clients use all nodes during crashes, restarts, partitions and leader changes. Acknowledged operations must
  * take effect exactly once, rejected ones must have no effect, and pipelines must keep their order.
  */
+// runner: slow
 import * as assert from "uvu/assert";
 import { Prng } from "../../src/base/prng.ts";
 import { isError } from "../../src/base/reply.ts";

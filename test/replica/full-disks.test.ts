@@ -1,4 +1,5 @@
 /** While a majority of the disks cannot be written, writes fail with the disk's error and reads continue. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { OK } from "../../src/base/reply.ts";
 import { suite } from "../support/suite.ts";

@@ -1,4 +1,5 @@
 /** Tests the batching and checkpoint rules of a node that hosts many groups. */
+// runner: slow
 import * as assert from "uvu/assert";
 import {
   CHECKPOINT_LOG_BYTES,

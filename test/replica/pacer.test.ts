@@ -1,4 +1,5 @@
 /** Tests when a busy leader waits for the next requests of its clients. */
+// runner: slow
 import * as assert from "uvu/assert";
 import {
   PACED_OPERATIONS_MAX,

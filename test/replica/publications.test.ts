@@ -1,4 +1,5 @@
 /** Each node delivers every message that a script publishes to its own subscribers, exactly once. */
+// runner: slow
 import * as assert from "uvu/assert";
 import type { EvalOperation } from "../../src/machine/operation.ts";
 import { suite } from "../support/suite.ts";

@@ -1,4 +1,5 @@
 /** Work between nodes finishes while a disk or link stays slow. `test/sim/lasting` sweeps more severities. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { OK } from "../../src/base/reply.ts";
 import { suite } from "../support/suite.ts";

@@ -1,4 +1,5 @@
 /** Sessions: which state ends on a disconnect, node failure or restart, and which remains for a client that resumes. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { LOST_SESSION_KEPT_MS } from "../../src/base/limits.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";

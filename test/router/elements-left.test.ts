@@ -1,4 +1,5 @@
 /** If a client disconnects before a popped element reaches it, the element is returned to its list. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { errorReply } from "../../src/base/reply.ts";
 import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";

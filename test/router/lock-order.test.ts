@@ -2,6 +2,7 @@
  * A client's later operation must not overtake the earlier one that it undoes. Requests, session resumptions
  * and session ends are lost on the way to the leader and resent, while later ones get through.
  */
+// runner: slow
 import * as assert from "uvu/assert";
 import type { NodeId } from "../../src/base/ids.ts";
 import type { Operation } from "../../src/machine/operation.ts";

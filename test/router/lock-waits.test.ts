@@ -1,4 +1,5 @@
 /** Lock waits on three nodes: the replies that clients get when nodes, links or other clients fail. */
+// runner: slow
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";

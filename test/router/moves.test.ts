@@ -1,4 +1,5 @@
 /** Slots that move between the groups of several replicas, and the requests that follow them. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { keySlot, KeySlots } from "../../src/base/key-slots.ts";
 import { PACKET_ROWS } from "../../src/base/limits.ts";

@@ -1,4 +1,5 @@
 /** A node that serves a group without a replica of it: summaries, queries, the event feed and client tracking. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
 import type { NodeId } from "../../src/base/ids.ts";

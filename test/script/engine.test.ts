@@ -1,4 +1,5 @@
 /** Script behaviour that cannot be compared with Redis: resource limits, and isolation between runs. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { SCRIPT_STEPS_MAX } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";

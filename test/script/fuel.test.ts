@@ -1,4 +1,5 @@
 /** The metered interpreter ends every script in time, and at the same point on every replica. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { FEATURES } from "../../src/machine/feature-level.ts";
 import { createLuaEngine } from "../../src/machine/script/engine.ts";

@@ -1,4 +1,5 @@
 /** A script is charged for the elements that its commands scan, even if their replies are short. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { SCRIPT_STEPS_MAX } from "../../src/base/limits.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";

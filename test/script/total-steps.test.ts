@@ -1,4 +1,5 @@
 /** The work of a script's commands, and of a transaction's scripts, counts against one limit. */
+// runner: slow
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";

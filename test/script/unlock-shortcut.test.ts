@@ -1,4 +1,5 @@
 /** Two state machines apply the same entries. One takes the shortcut for unlock scripts, and the other runs Lua. */
+// runner: slow
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import { DATABASES, FIRST_TENANT_DATABASE } from "../../src/base/limits.ts";

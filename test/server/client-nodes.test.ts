@@ -1,4 +1,5 @@
 /** The master that Sentinel ports report. Clients drop their connections when it changes, and resend their requests. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { Prng } from "../../src/base/prng.ts";
 import { OK } from "../../src/base/reply.ts";

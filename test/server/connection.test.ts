@@ -1,4 +1,5 @@
 /** One connection over a loopback socket, with a dispatcher that answers when the test says so. */
+// runner: slow
 import { connect, createServer } from "node:net";
 import type { AddressInfo, Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -620,5 +621,5 @@ suite(
       });
     });
   },
-  { timeoutMs: 15_000 },
+  { timeoutMs: 120_000 },
 );

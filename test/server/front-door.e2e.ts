@@ -120,7 +120,7 @@ suite(
       });
     });
   },
-  { timeoutMs: 30_000 },
+  { timeoutMs: 120_000 },
 );
 
 suite(

@@ -1,4 +1,5 @@
 /** Clients that poll under `--nx-wait` keep their places on real nodes. */
+// runner: release
 import * as assert from "uvu/assert";
 import { clientScripts } from "../script/client-scripts.ts";
 import { untilQueued } from "../support/lock-queue.ts";

@@ -1,4 +1,5 @@
 /** A server under more load than it can handle, with a clock and an event loop that the test controls. */
+// runner: slow
 import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
 import { setImmediate as settle } from "node:timers/promises";

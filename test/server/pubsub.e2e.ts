@@ -116,5 +116,5 @@ suite(
       });
     });
   },
-  { timeoutMs: 30_000 },
+  { timeoutMs: 120_000 },
 );

@@ -1,4 +1,5 @@
 /** Clients of a node without a replica receive the events of a group, starting with the first after their command. */
+// runner: release
 import * as assert from "uvu/assert";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { RespClient } from "../support/resp-client.ts";

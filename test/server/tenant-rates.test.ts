@@ -1,4 +1,5 @@
 /** A tenant's rate limit is shared among the nodes. The test controls the clock and the links. */
+// runner: slow
 import * as fc from "fast-check";
 import * as assert from "uvu/assert";
 import { Prng } from "../../src/base/prng.ts";

@@ -2,6 +2,7 @@
  * Tests that the lock checkers accept a real machine's results for hand-written and random operations, and
  * report a violation when a single reply, outcome or state is tampered with.
  */
+// runner: slow
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { errorReply } from "../../src/base/reply.ts";

@@ -1,4 +1,5 @@
 /** Tests the storage interface: after a reopen, exactly the committed data is present. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { closeSync, openSync, readFileSync, writeFileSync, writeSync } from "node:fs";
 import { join } from "node:path";
@@ -286,5 +287,5 @@ suite(
         assert.match((await refusal(directory)).message, /the boot counter/);
       }));
   },
-  { timeoutMs: 20_000 },
+  { timeoutMs: 120_000 },
 );

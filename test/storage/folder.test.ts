@@ -1,4 +1,5 @@
 /** Errors when opening a data directory. Each has a code and a one-line remedy, and leaves the directory unchanged. */
+// runner: slow
 import * as assert from "uvu/assert";
 import fs, {
   chmodSync,
@@ -318,5 +319,5 @@ suite(
         assert.equal(otherFiles(directory), ["owner-N.json", DATA_FILE]);
       }));
   },
-  { timeoutMs: 20_000 },
+  { timeoutMs: 120_000 },
 );

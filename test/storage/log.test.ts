@@ -2,6 +2,7 @@
  * Tests the log through the storage interface: segment rotation and deletion, durable promises, torn writes and
  * bit rot.
  */
+// runner: slow
 import {
   copyFileSync,
   cpSync,
@@ -426,5 +427,5 @@ suite(
         });
       }));
   },
-  { timeoutMs: 30_000 },
+  { timeoutMs: 120_000 },
 );

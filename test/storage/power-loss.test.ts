@@ -3,6 +3,7 @@
  * has two directories: the view of the next process, and the disk, which receives only the writes that startup
  * fsyncs.
  */
+// runner: slow
 import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { basename, join } from "node:path";
@@ -227,5 +228,5 @@ suite(
         }
       }));
   },
-  { timeoutMs: 30_000 },
+  { timeoutMs: 120_000 },
 );

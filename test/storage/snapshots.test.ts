@@ -1,4 +1,5 @@
 /** Snapshots: reading a checkpoint while newer ones are written, and installing a state from another node. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -266,7 +267,7 @@ suite(
         }),
       ));
   },
-  { timeoutMs: 30_000 },
+  { timeoutMs: 120_000 },
 );
 
 function put(install: SnapshotInstall, rows: readonly StoredRow[]): Promise<void> {

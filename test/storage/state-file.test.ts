@@ -2,6 +2,7 @@
  * Compares the state file with a map, and interrupts its writes and merges. A reader must find all durable
  * transactions, and either all or none of the next one.
  */
+// runner: slow
 import fs, { copyFileSync, readdirSync, readFileSync, truncateSync, writeFileSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { join } from "node:path";

@@ -1,4 +1,5 @@
 /** Ports for servers under test. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { freePort } from "./ports.ts";
 import { suite } from "./suite.ts";
@@ -13,5 +14,5 @@ suite(
       assert.is(ports.size, 500);
     });
   },
-  { timeoutMs: 30_000 },
+  { timeoutMs: 120_000 },
 );

@@ -2,6 +2,7 @@
  * Tests that the suite wrapper and the runner never pass by accident. Each fixture shows one way in which a
  * test run can go wrong, and is run directly, as a unit test and as an end-to-end test.
  */
+// runner: release
 // runner: slow
 import { type ChildProcess, spawn } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";

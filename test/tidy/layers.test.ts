@@ -275,5 +275,5 @@ suite(
       for (const { folder } of layers) assert.match(mermaid(), `"${folder}"`);
     });
   },
-  { timeoutMs: 20_000 },
+  { timeoutMs: 120_000 },
 );

@@ -1,4 +1,5 @@
 /** Links over real sockets on loopback: exchange, loss, restart, members that come and go. */
+// runner: slow
 import type { Socket } from "node:net";
 import { connect, createServer } from "node:net";
 import * as assert from "uvu/assert";

@@ -1,4 +1,5 @@
 /** The plan of PAXOS.ABANDON, and its guards against wrong write freezes, tokens and clocks. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { floorFor, floorToken } from "../../../src/backup/counter-floor.ts";
 import type { NodeId } from "../../../src/base/ids.ts";

@@ -1,4 +1,5 @@
 /** PAXOS.ABANDON in virtual time. Nodes 1 to 3 host groups 0 and 2, and nodes 4 to 6 host group 1. */
+// runner: slow
 import * as assert from "uvu/assert";
 import type { GroupId } from "../../../src/base/ids.ts";
 import { keySlot, KeySlots } from "../../../src/base/key-slots.ts";

@@ -1,4 +1,5 @@
 /** Operators who act at the same time, failed zones and removed nodes, on whole nodes in virtual time. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { isError, OK } from "../../../src/base/reply.ts";
 import { hostsOf } from "../../../src/machine/placement.ts";

@@ -1,4 +1,5 @@
 /** The balancer, PAXOS.BALANCE and drains on whole nodes, in virtual time. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { OK } from "../../../src/base/reply.ts";
 import { spreadLeaders } from "../../../src/cluster/leaders/spread-leaders.ts";

@@ -1,4 +1,5 @@
 /** The balancer's planning functions, against a model of a cluster. `BALANCE_SEEDS` sets the number of random cases. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { HASH_SLOTS } from "../../../src/base/hash-slot.ts";
 import { KeySlots } from "../../../src/base/key-slots.ts";

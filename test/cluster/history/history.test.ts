@@ -1,4 +1,5 @@
 /** The export of history in virtual time: nodes that disagree, sinks that hang, upgrades and splits. */
+// runner: slow
 import * as assert from "uvu/assert";
 import type { GroupMarks, HistoryEvent } from "../../../src/base/history-sink.ts";
 import { OK } from "../../../src/base/reply.ts";

@@ -1,4 +1,5 @@
 /** Added groups and moves survive a restart of all nodes, and reach a node that joins later. */
+// runner: release
 // runner: timed (needs both cores)
 import * as assert from "uvu/assert";
 import { fillLocks, lockKey, uniqueOwner } from "../../../bench/fill.ts";

@@ -1,4 +1,5 @@
 /** With placement, a leader sends proposals to the fastest majority while no other busy group shares its hosts. */
+// runner: slow
 import * as assert from "uvu/assert";
 import type { GroupId } from "../../../src/base/ids.ts";
 import { NO_OP } from "../../../src/group/no-op.ts";

@@ -1,4 +1,5 @@
 /** Replicas that come and go [G1] [G2], and nodes that write through groups which they do not host [G3]. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { present } from "../../../src/base/assert.ts";
 import { isError, OK } from "../../../src/base/reply.ts";

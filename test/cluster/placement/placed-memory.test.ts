@@ -1,4 +1,5 @@
 /** With placement, the memory limit applies to the groups that a node hosts. */
+// runner: slow
 import * as assert from "uvu/assert";
 import type { GroupId } from "../../../src/base/ids.ts";
 import { OK } from "../../../src/base/reply.ts";

@@ -1,4 +1,5 @@
 /** Six nodes with three replicas per group: every node serves every feature, and reports what it hosts. */
+// runner: release
 // runner: timed (needs both cores)
 import * as assert from "uvu/assert";
 import { statusText } from "../../../src/cli/admin/status-text.ts";

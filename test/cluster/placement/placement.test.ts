@@ -1,4 +1,5 @@
 /** Turning placement on, and steering groups toward their hosts. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { OK } from "../../../src/base/reply.ts";
 import { chooseHosts } from "../../../src/cluster/placement/choose-hosts.ts";

@@ -1,4 +1,5 @@
 /** Cluster splits in virtual time: the steps, nodes that fail along the way, and bad input. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { KeySlots, namespaceOf } from "../../../src/base/key-slots.ts";
 import { OK } from "../../../src/base/reply.ts";

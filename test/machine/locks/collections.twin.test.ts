@@ -2,6 +2,7 @@
  * Runs random transactions on a hash or sorted-set lock, and compares its holders with the reference model. The events
  * alone must reproduce the holders, and so must a checkpoint and a slot move.
  */
+// runner: slow
 import * as assert from "uvu/assert";
 import { KeySlots, keySlot } from "../../../src/base/key-slots.ts";
 import { Prng } from "../../../src/base/prng.ts";

@@ -3,6 +3,7 @@
  * votes, while the feature level rises and slots move. A replica that is restored from checkpoints must stay equal to
  * one that applies the whole log, and tokens must increase.
  */
+// runner: slow
 import * as assert from "uvu/assert";
 import { KeySlots, keySlot } from "../../../src/base/key-slots.ts";
 import { DATABASES, VALUE_BYTES_MAX } from "../../../src/base/limits.ts";

@@ -1,4 +1,5 @@
 /** Runs random polling clients and lock requests on the machine and on the reference model, and restores checkpoints. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { Prng } from "../../../src/base/prng.ts";
 import { FEATURE_LEVEL } from "../../../src/machine/feature-level.ts";

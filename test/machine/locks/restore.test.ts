@@ -2,6 +2,7 @@
  * A replica restored from a checkpoint at any log index must equal a replica that applied all entries, in its
  * digest, its replies and its later behaviour. The random operations use few keys, so that they interact.
  */
+// runner: slow
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import type { Entry } from "../../../src/machine/entry.ts";

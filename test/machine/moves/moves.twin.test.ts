@@ -3,6 +3,7 @@
  * two groups currently owns all slots. Between entries, the slots move, or return after a rejected move, or the
  * group is restored from its rows. `MOVES_TWIN_RUNS` sets the number of runs.
  */
+// runner: slow
 import * as assert from "uvu/assert";
 import { Prng } from "../../../src/base/prng.ts";
 import { ticketId } from "../../../src/machine/locks/tickets/ticket-id.ts";

@@ -29,11 +29,13 @@ export const MODES = [
 export type Mode = (typeof MODES)[number];
 
 const isUnit = ({ kind }: TestFile): boolean => kind === "test";
-const isLong = ({ kind }: TestFile): boolean => kind === "long";
+const isLong = ({ kind, tags }: TestFile): boolean =>
+  kind === "long" || (kind === "test" && tags.includes("slow"));
+const isFastUnit = (file: TestFile): boolean => isUnit(file) && !isLong(file);
 const isEndToEnd = (file: TestFile): boolean => !isUnit(file) && !isLong(file);
 const isSmoke = ({ tags }: TestFile): boolean => tags.includes("smoke");
 const isRelease = ({ tags }: TestFile): boolean => tags.includes("release");
-const isQuick = (file: TestFile): boolean => isUnit(file) || isSmoke(file);
+const isQuick = (file: TestFile): boolean => isFastUnit(file) || isSmoke(file);
 const isTidy = ({ name }: TestFile): boolean => name.startsWith(join("test", "tidy", sep));
 
 export function planOf(mode: Mode, patterns: readonly string[]): Plan {
@@ -79,7 +81,7 @@ function byKind(files: readonly TestFile[]): Plan {
   return {
     checks: [],
     needsBuild: true,
-    unit: files.filter(isUnit),
+    unit: files.filter(isFastUnit),
     endToEnd: files.filter(isEndToEnd),
     background: files.filter(isLong),
   };

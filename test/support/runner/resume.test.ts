@@ -1,4 +1,5 @@
 /** Which test files a release runs again, and which it reports. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { suite } from "../suite.ts";
 import { inputDigests } from "./inputs.ts";

@@ -1,4 +1,5 @@
 /** Tests how the runner selects and schedules files. `../suite.e2e.ts` tests how it reports failures. */
+// runner: slow
 import { setImmediate as nextTurn } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { suite } from "../suite.ts";
@@ -24,7 +25,7 @@ suite("support/runner", (test) => {
 
   test("a tag that is misspelt or would have no effect is an error", () => {
     assert.throws(() => parseTestFile("a.e2e.ts", "// runner: timd"), /invalid tag "timd"/);
-    assert.throws(() => parseTestFile("a.test.ts", "// runner: timed"), /allows none/);
+    assert.throws(() => parseTestFile("a.test.ts", "// runner: timed"), /allows slow/);
   });
 
   test("every file belongs to exactly one of the quick, long and release suites", () => {

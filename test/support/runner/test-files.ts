@@ -14,7 +14,7 @@ const TAGS = ["timed", "timed-light", "slow", "smoke", "online", "same-node", "r
 export type Tag = (typeof TAGS)[number];
 
 const TAGS_OF_KIND: Readonly<Record<Kind, readonly Tag[]>> = {
-  test: [],
+  test: ["slow"],
   long: ["release"],
   e2e: TAGS,
   clients: [],
