@@ -76,6 +76,14 @@ export function tenantLeaseTooLong(name: string, leaseMaxMs: number): ErrorReply
   );
 }
 
+export function withoutExpiry({ text }: ErrorReply, key: string): ErrorReply {
+  return limitReply(`${text}; key '${cText(key, 128)}' would have no expiry`);
+}
+
+export function withLongestLease({ text }: ErrorReply): ErrorReply {
+  return limitReply(`${text}; a key or field without an expiry was given the longest lease`);
+}
+
 export function tenantInDebt({ name, rate }: Bound<"rate">, retryMs: number): ErrorReply {
   return errorReply(
     `QUOTA tenant ${name} has used up its limit RATE of ${rate} with long scripts or large requests; come back in ${retryMs} ms`,

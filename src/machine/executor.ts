@@ -4,9 +4,10 @@
  */
 import type { KeySlot } from "../base/key-slots.ts";
 import { OPERATION_STEPS_MAX } from "../base/limits.ts";
-import type { Reply } from "../base/reply.ts";
+import type { ErrorReply, Reply } from "../base/reply.ts";
 import { isError, OK } from "../base/reply.ts";
 import {
+  execRefused,
   MOVED,
   SCRIPT_BODY_NEEDED,
   scriptRolledBack,
@@ -140,8 +141,9 @@ export class Executor implements OperationHost {
     const newScripts = new Map<string, { readonly db: number; readonly body: string }>();
     this.#newScripts = newScripts;
     this.#beginUndo(transaction);
-    const reply = run();
-    this.#keepOrUndo({ kind: isError(reply) ? "aborted" : "done", reply });
+    const result = run();
+    const kind = isError(result) ? "aborted" : "done";
+    const reply = this.#keepOrUndo({ kind, reply: result }, execRefused);
     this.#newScripts = null;
     for (const [sha, { db, body }] of newScripts) this.#cacheScript(db, sha, body);
     return reply;
@@ -260,7 +262,7 @@ export class Executor implements OperationHost {
       keyspace.collections.settle();
       this.#acquireScripts.reportRejection(operation, body, outcome.reply);
     }
-    return ownsJournal ? this.#keepOrUndo(outcome) : outcome.reply;
+    return ownsJournal ? this.#keepOrUndo(outcome, scriptRolledBack) : outcome.reply;
   }
 
   #beginUndo(operation: EvalOperation | TransactionOperation): void {
@@ -268,15 +270,22 @@ export class Executor implements OperationHost {
     this.messages.beginUndo();
   }
 
-  /** Rolls back an aborted script. As in Redis, a script that fails with an error of its own keeps its writes. */
-  #keepOrUndo(outcome: ScriptOutcome): Reply {
-    if (outcome.kind === "aborted") {
-      this.keyspace.undo.rollBack();
+  /**
+   * Rolls back a script or transaction that was aborted, or whose final TTLs exceed the LEASE limit. `rejected` builds
+   * the reply for the latter. As in Redis, a script that fails with an error of its own keeps its writes.
+   */
+  #keepOrUndo(outcome: ScriptOutcome, rejected: (error: ErrorReply) => ErrorReply): Reply {
+    const { undo, leaseLimit } = this.keyspace;
+    const error = outcome.kind === "aborted" ? null : leaseLimit.checkAtEnd();
+    if (outcome.kind === "aborted" || error !== null) {
+      undo.rollBack();
       this.messages.undo();
     } else {
-      this.keyspace.undo.keep();
+      undo.keep();
     }
-    return outcome.reply;
+    const reply = error === null ? outcome.reply : rejected(leaseLimit.afterRejection(error));
+    leaseLimit.forget();
+    return reply;
   }
 }
 

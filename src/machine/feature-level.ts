@@ -222,6 +222,8 @@ export const FEATURES = {
   receipts: 14,
   /** A script may publish 1,024 messages instead of 256. */
   moreMessages: 14,
+  /** LEASE is checked when a script or transaction ends, and leaves no key endless, see `keyspace/lease-limit.ts`. */
+  finalLeases: 14,
 } as const;
 
 /** The highest feature level that this build supports. */

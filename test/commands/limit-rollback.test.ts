@@ -126,9 +126,15 @@ suite("commands/limit-rollback", (test) => {
     cluster.run("RPUSH list element", team);
     cluster.run("LOCK.ACQUIRE held me 1000", team);
     for (const part of parts) {
-      const before = ["BLPOP list 0", "LOCK.RELEASE held me", "PUBLISH c m", "HSET job me 1"];
+      const before = [
+        "BLPOP list 0",
+        "LOCK.RELEASE held me",
+        "FLUSHDB",
+        "PUBLISH c m",
+        "HSET job me 1",
+      ];
       assert.match(
-        exec(cluster, team, ...before, part, "FLUSHDB"),
+        exec(cluster, team, ...before, part, "SET later me PX 1000"),
         /^EXECABORT Transaction discarded because of: LIMIT /,
       );
       assert.equal(messagesOf(cluster.machine), []);

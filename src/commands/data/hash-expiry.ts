@@ -42,16 +42,18 @@ function leaseOf({ nowMs }: Keyspace, ttl: FieldTtl): FieldLease | null {
   return typeof ttl === "number" && ttl > 0 ? { deadlineMs: nowMs + ttl, lengthMs: ttl } : null;
 }
 
+/** `check` selects the rule of the tenant's LEASE limit. */
 function leaseError(
-  { keyspace: { limits }, db, value }: Place<Hash>,
-  names: readonly string[],
+  { keyspace: { limits, leaseLimit }, db, key, value }: Place<Hash>,
+  fields: readonly string[],
   lease: FieldLease | null,
+  check: "check" | "checkExpiry",
 ): ErrorReply | null {
   // The vote fence of a membership change covers only the TTLs of keys.
   if (isRedlockDatabase(db)) return errors.FIELD_TTL_ON_REDLOCK_PORT;
   return (
-    limits.checkTenantLease(db, lease?.deadlineMs ?? 0) ??
-    limits.checkFieldLeases(db, value.leaseGrowthOf(names))
+    leaseLimit[check]({ db, key, fields }, lease?.deadlineMs ?? 0) ??
+    limits.checkFieldLeases(db, value.leaseGrowthOf(fields))
   );
 }
 
@@ -68,7 +70,7 @@ function setTtl(place: Place<Hash>, names: Iterable<string>, ttl: FieldTtl): Err
   }
   const lease = leaseOf(keyspace, ttl);
   return (
-    leaseError(place, found, lease) ??
+    leaseError(place, found, lease, "checkExpiry") ??
     apply(place, lease === null ? "hpersist" : "hexpire", NO_GROWTH, (record) => {
       for (const name of found) record(hash.setLease(name, lease));
     })
@@ -132,7 +134,7 @@ function set(keyspace: Keyspace, [, key = "", ...args]: readonly string[], db: n
   if (condition === "fxx" && !names.every(exists)) return 0;
   const lease = leaseOf(keyspace, ttl);
   let error = ttl === "none" ? persistError(place, pairs) : null;
-  if (lease !== null) error = leaseError(place, names, lease);
+  if (lease !== null) error = leaseError(place, names, lease, "check");
   const written = error ?? put(place, pairs, "hset", ttl === "keep" ? ttl : lease);
   if (typeof written !== "number") return written;
   if (lease !== null) notifyKeyEvent(place, "hexpire");

@@ -65,15 +65,17 @@ export function put(
 
 /** Writing a field's own value without a TTL keeps its hold, so a tenant's LEASE limit rejects it like HPERSIST. */
 export function persistError(
-  { keyspace, db, value: hash }: Place<Hash>,
+  { keyspace, db, key, value: hash }: Place<Hash>,
   pairs: readonly string[],
 ): ErrorReply | null {
-  for (let index = 0; index < pairs.length; index += 2) {
-    const field = pairs[index] ?? "";
-    if (hash.deadlineOf(field) !== 0 && hash.fields.get(field) === pairs[index + 1])
-      return keyspace.limits.checkTenantLease(db, 0);
-  }
-  return null;
+  if (hash.leases === null) return null;
+  const fields = pairs.filter(
+    (field, index) =>
+      index % 2 === 0 &&
+      hash.deadlineOf(field) !== 0 &&
+      hash.fields.get(field) === pairs[index + 1],
+  );
+  return fields.length === 0 ? null : keyspace.leaseLimit.check({ db, key, fields }, 0);
 }
 
 function set(keyspace: Keyspace, args: readonly string[], db: number): Reply {

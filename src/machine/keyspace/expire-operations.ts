@@ -59,7 +59,7 @@ export function expire(keyspace: Keyspace, operation: ExpireOperation): Reply {
   if (hasSharedHolders(item)) return WRONG_TYPE;
   const deadlineMs = deadlineOf(keyspace, operation.expireMode, operation.expireMs);
   if (!allows(operation.condition, item.deadlineMs, deadlineMs)) return 0;
-  const refusal = keyspace.limits.checkTenantLease(operation.db, deadlineMs);
+  const refusal = keyspace.leaseLimit.checkExpiry(operation, deadlineMs);
   if (refusal !== null) return refusal;
   if (isPast(keyspace, deadlineMs)) {
     keyspace.remove(item);
@@ -96,7 +96,7 @@ export function persist(keyspace: Keyspace, operation: KeyOperation): Reply {
   const item = keyspace.lookup(operation.db, operation.key);
   if (hasSharedHolders(item)) return WRONG_TYPE;
   if (item === null || item.deadlineMs === 0) return 0;
-  const refusal = keyspace.limits.checkTenantLease(operation.db, 0);
+  const refusal = keyspace.leaseLimit.check(operation, 0);
   if (refusal !== null) return refusal;
   keyspace.update(item, item.value, 0);
   keyspace.notifyKeyEvent("g", "persist", item);

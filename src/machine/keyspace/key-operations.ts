@@ -103,7 +103,9 @@ export function rename(keyspace: Keyspace, operation: RenameOperation): Reply {
   if (key === newKey) return onlyIfNone ? 0 : OK;
   if (onlyIfNone && isTaken(keyspace, db, newKey)) return 0;
   const target = keyspace.lookup(db, newKey);
-  const refusal = target === null ? keyspace.limits.checkRename(item, newKey) : null;
+  const refusal =
+    keyspace.leaseLimit.checkSource(item) ??
+    (target === null ? keyspace.limits.checkRename(item, newKey) : null);
   if (refusal !== null) return refusal;
   keyspace.displace(item);
   writeTarget(keyspace, { db, key: newKey, target, from: item });
@@ -122,6 +124,7 @@ export function copy(keyspace: Keyspace, operation: CopyOperation): Reply {
   const target = keyspace.lookup(newDb, newKey);
   const { value, deadlineMs, content, tokenEpoch } = item;
   const refusal =
+    keyspace.leaseLimit.checkSource(item) ??
     scanError(keyspace, content?.size ?? 0) ??
     keyspace.limits.checkValue(newDb, newKey, target, sizeOf(item));
   if (refusal !== null) return refusal;

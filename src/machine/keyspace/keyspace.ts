@@ -53,6 +53,7 @@ import type { Content, ContentChange } from "./value-type.ts";
 import type { ItemRow } from "./item.ts";
 import { expiresBefore, isDue, Item, NO_STRING, NO_TOKEN_EPOCH, sizeOf } from "./item.ts";
 import type { KeyStorage } from "./key-storage.ts";
+import { LeaseLimit } from "./lease-limit.ts";
 import type { LeasedHash } from "./leased-hashes.ts";
 import { Leftovers } from "./leftovers.ts";
 import { List } from "./list.ts";
@@ -108,6 +109,7 @@ export class Keyspace implements KeyspacePort {
   readonly history: Outbox;
   readonly ownership: Ownership;
   readonly limits: WriteLimits;
+  readonly leaseLimit: LeaseLimit = new LeaseLimit(this);
   readonly undo: UndoTracker;
   readonly checkpoint: CheckpointTracker;
   readonly votes: VoteTally = new VoteTally(this);

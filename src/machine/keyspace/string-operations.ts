@@ -63,12 +63,20 @@ function leaseRefusal(
 ): ErrorReply | null {
   if (!isTenantDatabase(operation.db)) return null;
   if (operation.expireMode === "keep" && item !== null) return null;
-  return keyspace.limits.checkTenantLease(operation.db, writeDeadline(keyspace, operation, 0));
+  const deadlineMs = writeDeadline(keyspace, operation, 0);
+  return operation.kind === "getex"
+    ? keyspace.leaseLimit.checkExpiry(operation, deadlineMs)
+    : keyspace.leaseLimit.check(operation, deadlineMs);
 }
 
 /** Returns the error if a tenant's limits forbid creating a key without a lease, which would be a permanent lock. */
-function createRefusal(keyspace: Keyspace, db: number, item: Item | null): ErrorReply | null {
-  return item === null ? keyspace.limits.checkTenantLease(db, 0) : null;
+function createRefusal(
+  keyspace: Keyspace,
+  db: number,
+  key: string,
+  item: Item | null,
+): ErrorReply | null {
+  return item === null ? keyspace.leaseLimit.check({ db, key }, 0) : null;
 }
 
 function write(keyspace: Keyspace, operation: SetOperation, item: Item | null): void {
@@ -153,10 +161,9 @@ function multiSetRefusal(keyspace: Keyspace, operation: OperationOf<"mset">): Er
     if (refusal !== null) return refusal;
     promised += Math.max(0, growthOf(key, item, length));
   }
-  return (
-    keyspace.limits.checkTenant(db, { keys: missing.size, bytes: promised }) ??
-    keyspace.limits.checkTenantLease(db, 0)
-  );
+  let refusal = keyspace.limits.checkTenant(db, { keys: missing.size, bytes: promised });
+  for (const key of operation.keys) refusal ??= keyspace.leaseLimit.check({ db, key }, 0);
+  return refusal;
 }
 
 /** True if the key exists or is reserved for waiters [L2]. */
@@ -237,7 +244,8 @@ export function put(
   event: string,
 ): ErrorReply | null {
   const refusal =
-    keyspace.limits.checkString(db, key, item, value.length) ?? createRefusal(keyspace, db, item);
+    keyspace.limits.checkString(db, key, item, value.length) ??
+    createRefusal(keyspace, db, key, item);
   if (refusal !== null) return refusal;
   if (event.startsWith("incrby") && keyspace.level >= FEATURES.lockView) {
     // A counter initialised by SET has been treated as a lock until now. Report the lock as broken only if it
@@ -261,7 +269,7 @@ export function append(keyspace: Keyspace, operation: OperationOf<"append">): Re
   if (isNonString(item)) return WRONG_TYPE;
   const length = operation.value.length + (item === null ? 0 : item.value.length);
   const refusal =
-    keyspace.limits.checkString(db, key, item, length) ?? createRefusal(keyspace, db, item);
+    keyspace.limits.checkString(db, key, item, length) ?? createRefusal(keyspace, db, key, item);
   if (refusal !== null) return refusal;
   if (item === null) keyspace.create(db, key, operation.value, 0);
   else keyspace.update(item, item.value + operation.value, item.deadlineMs);

@@ -202,7 +202,7 @@ export class WriteLimits {
       : errors.tenantHasWaiters(bounds);
   }
 
-  /** Checks a key's deadline against the tenant's maximum lease. A deadline of 0 means that the key never expires. */
+  /** Checks a deadline against the tenant's maximum lease. 0 means no expiry. Redis commands use `lease-limit.ts`. */
   checkTenantLease(db: number, deadlineMs: Millis): ErrorReply | null {
     const bounds = isTenantDatabase(db) ? this.ofTenant(db) : null;
     if (bounds === null || bounds.leaseMs === Infinity) return null;

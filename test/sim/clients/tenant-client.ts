@@ -1,6 +1,7 @@
 /**
- * The client of a tenant with a LEASE and a RATE. It takes locks in two steps, as Redisson does, by script or by
- * transaction, and often asks for too long a lease or spends too many steps. A lock must never be left without a lease.
+ * The client of a tenant with a LEASE and a RATE. It takes locks in two steps, as Redisson does, by script, by
+ * transaction or with two requests, and often asks for too long a lease or spends too many steps. A lock must never be
+ * left without a lease.
  *
  * Its debts and its part of the script cache also give the comparison of replicas something to compare.
  */
@@ -17,7 +18,7 @@ import type { Ask } from "../dispatch.ts";
 import type { FaultyWorld } from "../fault-injector.ts";
 import { TAKE, TAKE_SHA } from "../script-engine.ts";
 
-const NAME = "a rejected script or transaction leaves no lock without a lease";
+const NAME = "a rejected request leaves no lock without a lease";
 
 const TENANT_KEYS = ["team:0", "team:1", "team:2"] as const;
 
@@ -25,10 +26,20 @@ const LEASE_MS = 200;
 const RATE = 2_000;
 const THINK_MS_MOST = 80;
 
+/** The value is not a number, which the checker of acknowledged writes would mistake for the id of an increment. */
+function hashSet(key: string): Operation {
+  return { kind: "command", db, args: ["hset", key, "me", "x"], keys: [key], write: true };
+}
+
+function expire(key: string, expireMs: number): Operation {
+  return { kind: "expire", db, key, expireMode: "after", expireMs, condition: "always" };
+}
+
 export class TenantClient {
   readonly #world: FaultyWorld;
   readonly #random: Prng;
   #isCreated = false;
+  #ownKeys = 0;
   stopped = false;
 
   constructor(world: FaultyWorld, random: Prng) {
@@ -39,8 +50,9 @@ export class TenantClient {
   start(): void {
     this.#world.events.in(this.#random.below(THINK_MS_MOST * 1000), () => {
       if (this.stopped) return;
-      if (this.#isCreated) this.#act();
-      else this.#create();
+      if (!this.#isCreated) this.#create();
+      else if (this.#random.chance(1, 6)) this.#takeInTwoRequests();
+      else this.#act();
       this.start();
     });
   }
@@ -58,14 +70,32 @@ export class TenantClient {
 
   #act(): void {
     const key = this.#random.pick(TENANT_KEYS);
-    const look: Operation = { kind: "ttl", db, key, unit: "ms", absolute: false };
     this.#send({ kind: "operation", operation: this.#drawTake(key) }, (taken) => {
       const text = isError(taken) ? taken.text : "";
       if (text.includes("LEASE")) this.#world.tally.add("rolled back");
       if (text.includes("RATE")) this.#world.tally.add("over rate");
-      this.#send({ kind: "operation", operation: look }, (ttl) => {
-        if (ttl === -1) throw new Violation(NAME, `${key} after ${JSON.stringify(taken)}`);
-      });
+      this.#checkLease(key, taken);
+    });
+  }
+
+  /** Uses a new key, because the key has no lease between the two requests. */
+  #takeInTwoRequests(): void {
+    const key = `team:own:${(this.#ownKeys += 1)}`;
+    const onTaken = (taken: Reply): void => {
+      if (isError(taken)) return;
+      const onExpire = (reply: Reply): void => {
+        if (isError(reply) && reply.text.includes("LEASE")) this.#checkLease(key, reply);
+      };
+      const operation = expire(key, 2 * LEASE_MS);
+      this.#send({ kind: "operation", operation }, onExpire, FEATURES.finalLeases);
+    };
+    this.#send({ kind: "operation", operation: hashSet(key) }, onTaken, FEATURES.finalLeases);
+  }
+
+  #checkLease(key: string, after: Reply): void {
+    const operation: Operation = { kind: "ttl", db, key, unit: "ms", absolute: false };
+    this.#send({ kind: "operation", operation }, (ttl) => {
+      if (ttl === -1) throw new Violation(NAME, `${key} after ${JSON.stringify(after)}`);
     });
   }
 
@@ -75,21 +105,19 @@ export class TenantClient {
       const args = [String(expireMs), String(this.#random.below(1_000_000))];
       return { kind: "eval", db, sha: TAKE_SHA, body: TAKE, keys: [key], args, readOnly: false };
     }
-    const operations: Operation[] = [
-      // The value is not a number, which the checker of acknowledged writes would mistake for the id of an increment.
-      { kind: "command", db, args: ["hset", key, "me", "x"], keys: [key], write: true },
-      { kind: "expire", db, key, expireMode: "after", expireMs, condition: "always" },
-    ];
+    const operations = [hashSet(key), expire(key, expireMs)];
+    if (this.#random.chance(1, 3)) {
+      operations.push({ kind: "persist", db, key });
+      if (this.#random.chance(1, 2)) operations.push(expire(key, LEASE_MS));
+    }
     return { kind: "transaction", watched: [], operations };
   }
 
-  /** Sends through a node that knows that rollback is enabled. The reply may never arrive. */
-  #send(ask: Ask, resolve: (reply: Reply) => void): void {
+  /** Sends through a node that knows that `level` is in force. The reply may never arrive. */
+  #send(ask: Ask, resolve: (reply: Reply) => void, level: number = FEATURES.limitRollback): void {
     const ready = this.#world.nodes.filter(
       ({ up, retired, core }) =>
-        up &&
-        !retired &&
-        core?.groups.every(({ summary }) => summary.level >= FEATURES.limitRollback) === true,
+        up && !retired && core?.groups.every(({ summary }) => summary.level >= level) === true,
     );
     if (ready.length === 0 || this.stopped) return;
     const later = (reply: Reply): void => {
