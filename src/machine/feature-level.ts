@@ -224,6 +224,8 @@ export const FEATURES = {
   moreMessages: 14,
   /** LEASE is checked when a script or transaction ends, and leaves no key endless, see `keyspace/lease-limit.ts`. */
   finalLeases: 14,
+  /** `string.find` and other Lua functions that continue from a position pay only for the bytes that they examine. */
+  examinedBytes: 14,
 } as const;
 
 /** The highest feature level that this build supports. */

@@ -5,6 +5,7 @@
  * The helpers take a `state` argument because each coroutine has its own stack.
  */
 import { assert, present } from "../../base/assert.ts";
+import { FEATURES } from "../feature-level.ts";
 import { COPIED_STEP_BYTES } from "../keyspace/work-counter.ts";
 import { LuaMeter } from "./lua-meter.ts";
 import {
@@ -19,6 +20,7 @@ import {
   type LuaState,
 } from "./lua-module.ts";
 import type { ScriptHost } from "./port.ts";
+import { TextWindow, type ScannedText } from "./text-window.ts";
 
 // Field offsets in Lua 5.1's `lua_State` and `CallInfo`. A stack value takes 16 bytes.
 const STATE_TOP = 8;
@@ -176,6 +178,23 @@ export class LuaContext {
   checkText(state: LuaState, index: number): string {
     const address = this.api.luaL_checklstring(state, index, this.#length);
     return this.readText(address, this.#instance.readInteger(this.#length));
+  }
+
+  /** Like {@link text}, for a string of which only a part may be examined. It must stay at `index` while it is used. */
+  scannedText(state: LuaState, index: number): ScannedText {
+    return this.#scanned(this.api.lua_tolstring(state, index, this.#length));
+  }
+
+  /** Like {@link checkText}, with the result of {@link scannedText}. */
+  checkScannedText(state: LuaState, index: number): ScannedText {
+    return this.#scanned(this.api.luaL_checklstring(state, index, this.#length));
+  }
+
+  #scanned(address: number): ScannedText {
+    if (address === 0) return "";
+    const length = this.#instance.readInteger(this.#length);
+    if (this.level < FEATURES.examinedBytes) return this.readText(address, length);
+    return new TextWindow(length, (from, bytes) => this.readText(address + from, bytes));
   }
 
   /** Like `luaL_optinteger`: returns the integer argument at `index`, or `otherwise` if it is absent or nil. */

@@ -471,7 +471,7 @@ function textFunctions(context: LuaContext): [string, LuaFunction][] {
     [
       "string.gmatch",
       (state): number => {
-        context.checkText(state, 1);
+        context.checkScannedText(state, 1);
         context.checkText(state, 2);
         api.lua_settop(state, 2);
         api.lua_pushnumber(state, 0);

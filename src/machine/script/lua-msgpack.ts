@@ -14,6 +14,7 @@ import {
 } from "./lua-module.ts";
 import { NUMBER_STEPS } from "./metered-text.ts";
 import { floatBytes, floatOf, integerBytes, integerOf } from "./packed-numbers.ts";
+import type { ScannedText } from "./text-window.ts";
 
 /** The fixed steps charged per call and per value, in addition to the charge for the input size. */
 const CALL_STEPS = 50;
@@ -192,7 +193,7 @@ function looked(
  */
 function unpack(context: LuaContext, state: LuaState, limit: number, offset: number): number {
   const { api } = context;
-  const text = context.checkText(state, 1);
+  const text = context.checkScannedText(state, 1);
   context.legacyCharge(CALL_STEPS + (text.length >> 4));
   if (offset < 0 || limit < 0) {
     // Like lua-cmsgpack, report the input length as the limit.
@@ -234,10 +235,10 @@ interface OpenTable {
 class Unpacker {
   readonly #context: LuaContext;
   readonly #state: LuaState;
-  readonly #text: string;
+  readonly #text: ScannedText;
   at: number;
 
-  constructor(context: LuaContext, state: LuaState, text: string, at: number) {
+  constructor(context: LuaContext, state: LuaState, text: ScannedText, at: number) {
     this.#context = context;
     this.#state = state;
     this.#text = text;

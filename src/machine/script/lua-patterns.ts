@@ -8,6 +8,7 @@ import { assert } from "../../base/assert.ts";
 import type { LuaContext } from "./lua-context.ts";
 import { TYPE_NAMES, type LuaState } from "./lua-module.ts";
 import { findText } from "./metered-text.ts";
+import type { ScannedText } from "./text-window.ts";
 
 const CAPTURES_MAX = 32;
 /** Each quantified item of a pattern recurses once; Lua 5.2 has the same bound. */
@@ -24,13 +25,13 @@ const [STAR, PLUS, MINUS, QUESTION, OPEN_SET, CLOSE_SET] = [42, 43, 45, 63, 91, 
 export class PatternMatch {
   readonly #context: LuaContext;
   readonly #state: LuaState;
-  readonly #subject: string;
+  readonly #subject: ScannedText;
   readonly #pattern: string;
   readonly #starts: number[] = [];
   readonly #lengths: number[] = [];
   #level = 0;
 
-  constructor(context: LuaContext, state: LuaState, subject: string, pattern: string) {
+  constructor(context: LuaContext, state: LuaState, subject: ScannedText, pattern: string) {
     this.#context = context;
     this.#state = state;
     this.#subject = subject;
@@ -288,7 +289,7 @@ export class PatternMatch {
     this.#context.legacyCharge(size >> 3);
     this.#context.charge(1 + size / 4);
     const repeated = this.#subject.slice(from, from + size);
-    return this.#subject.startsWith(repeated, at) ? at + size : -1;
+    return this.#subject.slice(at, at + size) === repeated ? at + size : -1;
   }
 }
 
@@ -347,7 +348,7 @@ const SPECIALS = /[$^*+?.([%-]/;
 /** Implements `string.find` if `finding` is true, and otherwise `string.match`. */
 export function findOrMatch(context: LuaContext, state: LuaState, finding: boolean): number {
   const { api } = context;
-  const subject = context.checkText(state, 1);
+  const subject = context.checkScannedText(state, 1);
   const pattern = context.checkText(state, 2);
   const given = context.optionalInteger(state, 3, 1);
   const wanted = given < 0 ? subject.length + given + 1 : given;
@@ -384,7 +385,7 @@ export function findOrMatch(context: LuaContext, state: LuaState, finding: boole
 /** One step of the iterator that `string.gmatch` makes; its upvalues are subject, pattern, position. */
 export function gmatchStep(context: LuaContext, state: LuaState): number {
   const { api } = context;
-  const subject = context.text(state, upvalue(1)) ?? "";
+  const subject = context.scannedText(state, upvalue(1));
   const pattern = context.text(state, upvalue(2)) ?? "";
   context.legacyCharge((subject.length + pattern.length) >> 4);
   const search = new PatternMatch(context, state, subject, pattern);

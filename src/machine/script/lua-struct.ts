@@ -176,7 +176,7 @@ function integerFrom(value: number): bigint {
 function unpack(context: LuaContext, state: LuaState): number {
   const { api } = context;
   const format = new Format(context, state);
-  const data = context.checkText(state, 2);
+  const data = context.checkScannedText(state, 2);
   context.legacyCharge(data.length >> 4);
   const first = context.optionalInteger(state, 3, 1);
   if (first === 0) context.argumentError(state, 3, "offset must be 1 or greater");

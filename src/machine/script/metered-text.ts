@@ -1,5 +1,6 @@
 /** String operations for library functions. JavaScript's own can take quadratic time, and cannot be interrupted. */
 import type { LuaContext } from "./lua-context.ts";
+import type { ScannedText } from "./text-window.ts";
 
 /** The steps for converting a number to or from text or bytes. */
 export const NUMBER_STEPS = 12;
@@ -13,7 +14,7 @@ const REPLACED_BYTES = 16 * 1024;
 /** Like `subject.indexOf(text, start)`. */
 export function findText(
   context: LuaContext,
-  subject: string,
+  subject: ScannedText,
   text: string,
   start: number,
 ): number {
