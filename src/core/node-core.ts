@@ -510,7 +510,8 @@ export class NodeCore implements NodeContext {
   #clientReport(peer: NodeId): ClientReport | null {
     const [{ state }, { appointment }] = [this.clients, this.master];
     if (state === "starting" && appointment.master === 0) return null;
-    return { ...appointment, state, requestsEvacuation: this.clients.requestsEvacuation(peer) };
+    const requestsEvacuation = this.clients.requestsEvacuation(peer);
+    return { ...appointment, state, requestsEvacuation, confirmsMaster: this.master.isConfirmed };
   }
 
   #dropped(to: NodeId, messages: readonly PeerMessage[]): void {

@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { raiseRedlockLevel } from "../cluster/redlock-level.ts";
 import { DEFAULT_USER } from "../commands/access/acl-user.ts";
+import { isCutOff } from "../commands/readiness.ts";
 import type { ListenerKind } from "../commands/session.ts";
 import type { Settings } from "../config/settings.ts";
 import type { HttpServer } from "../http/http-server.ts";
@@ -90,8 +91,9 @@ export async function serveClients(parts: ServingParts): Promise<void> {
   if (ports.has("sentinel")) {
     if (!configuration.sentinelAuth) server.pubsub.isolateSentinelPort();
     const names = { configured: configuration.sentinelMaster, asked: server.masterNames };
-    nodes.watchMaster((addresses) => {
-      announceSwitch(server.pubsub, names, addresses);
+    nodes.watchMaster({
+      announce: (addresses, sessions) => announceSwitch(server.pubsub, names, addresses, sessions),
+      isCutOff: () => isCutOff(serverPort),
     });
   }
   if (ports.has("cluster")) {

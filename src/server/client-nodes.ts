@@ -26,6 +26,20 @@ const LOOKUP_WAIT_MS: Millis = 200;
 
 type NodesListener = (nodes: readonly ClientNode[]) => void;
 
+/** A connection to the Sentinel port. */
+export interface SentinelClient {
+  readonly session: object;
+  readonly isSubscribed: boolean;
+  readonly lifecycle: { readonly isClosed: boolean };
+}
+
+export interface MasterWatcher {
+  /** Publishes `old-host old-port new-host new-port` to the given sessions, or else to all subscribers. */
+  announce(addresses: string, sessions?: ReadonlySet<object>): void;
+  /** True while lookups find no master, because this node's view may be outdated. */
+  isCutOff(): boolean;
+}
+
 function addressOf({ host, ports }: ClientNode): string {
   return `${host} ${ports.get("plain") ?? 0}`;
 }
@@ -44,7 +58,7 @@ export class ClientNodes {
   /** The callbacks that wait for the refresh in progress, or null if there is none. */
   #waiting: (() => void)[] | null = null;
   #onRefresh: NodesListener | null = null;
-  #onSwitch: ((addresses: string) => void) | null = null;
+  #watcher: MasterWatcher | null = null;
   #isWatching = false;
   /** The latest status of each node. The master keeps its address while it is slow to reply. */
   readonly #known = new Map<NodeId, NodeStatus>();
@@ -52,6 +66,8 @@ export class ClientNodes {
   #announced = "";
   /** The Sentinel lookups that wait for a new master. */
   #lookups: { readonly untilMs: Millis; readonly reply: () => void }[] = [];
+  /** The connections whose lookup has found no master. */
+  readonly #uninformed = new Set<SentinelClient>();
 
   constructor(node: NodeCore) {
     this.#node = node;
@@ -85,9 +101,17 @@ export class ClientNodes {
     return status === undefined ? null : this.#describe(status, own);
   }
 
-  /** Calls `switched` with `old-host old-port new-host new-port` whenever the master changes. */
-  watchMaster(switched: (addresses: string) => void): void {
-    this.#onSwitch = switched;
+  /**
+   * Announces the master to a client whose lookup has found none, once one is known and the client has subscribed. Jedis
+   * asks only once. Other subscribers are not told, because ioredis drops its connection at every announcement.
+   */
+  awaitMaster(client: SentinelClient): void {
+    if (this.#watcher !== null) this.#uninformed.add(client);
+  }
+
+  /** Announces every change of the master through `watcher`. */
+  watchMaster(watcher: MasterWatcher): void {
+    this.#watcher = watcher;
     this.#node.master.onSwitch = () => this.#node.scheduler.defer(() => this.#followMaster());
     this.#watch();
   }
@@ -127,15 +151,29 @@ export class ClientNodes {
 
   /** Announces a new master, and answers the lookups that need not wait any longer. */
   #followMaster(): void {
-    if (this.#onSwitch === null) return;
+    const watcher = this.#watcher;
+    if (watcher === null) return;
     const [master, before] = [this.master(""), this.#announced];
-    if (master !== null && master.host !== "") this.#announced = addressOf(master);
-    if (before !== "" && before !== this.#announced) this.#onSwitch(`${before} ${this.#announced}`);
+    const isKnown = master !== null && master.host !== "";
+    if (isKnown) this.#announced = addressOf(master);
+    if (before !== "" && before !== this.#announced)
+      watcher.announce(`${before} ${this.#announced}`);
+    if (this.#uninformed.size > 0) this.#inform(watcher, isKnown);
     const lookups = this.#lookups;
     if (lookups.length === 0) return;
     const dueMs = this.#isMasterSettled ? Infinity : this.#node.clock.monotonicMs();
     this.#lookups = lookups.filter(({ untilMs }) => untilMs > dueMs);
     for (const { untilMs, reply } of lookups) if (untilMs <= dueMs) reply();
+  }
+
+  #inform(watcher: MasterWatcher, isKnown: boolean): void {
+    const clients = [...this.#uninformed];
+    for (const client of clients) if (client.lifecycle.isClosed) this.#uninformed.delete(client);
+    const subscribed = clients.filter(({ isSubscribed }) => isSubscribed);
+    if (subscribed.length === 0 || !isKnown || watcher.isCutOff()) return;
+    for (const client of subscribed) this.#uninformed.delete(client);
+    const sessions = new Set(subscribed.map(({ session }) => session));
+    watcher.announce(`${this.#announced} ${this.#announced}`, sessions);
   }
 
   /** The nodes of the last refresh that are still connected. */

@@ -11,6 +11,7 @@ import { gather } from "../base/gather.ts";
 import type { GroupId } from "../base/ids.ts";
 import { LOCK_SHOWN_BYTES } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
+import { NIL_ARRAY } from "../base/reply.ts";
 import { WarningThrottle } from "../base/warning-throttle.ts";
 import { noteScriptDenial } from "../commands/access/acl-log.ts";
 import type {
@@ -91,7 +92,7 @@ export class Dispatcher {
   readonly #nxWaits: NxWaits;
   readonly #counters: Counters;
   readonly #shutdown: (caller: Connection) => void;
-  readonly #nodes: Pick<ClientNodes, "ask" | "lookUp" | "master">;
+  readonly #nodes: Pick<ClientNodes, "ask" | "lookUp" | "master" | "awaitMaster">;
   readonly #warn: (text: string, address: string) => void;
   readonly #lockLog: LockLog | null;
   readonly #catchUp: CatchUp;
@@ -109,7 +110,7 @@ export class Dispatcher {
     readonly locks: LockPlans;
     readonly nxWaits: NxWaits;
     readonly counters: Counters;
-    readonly nodes: Pick<ClientNodes, "ask" | "lookUp" | "master">;
+    readonly nodes: Pick<ClientNodes, "ask" | "lookUp" | "master" | "awaitMaster">;
     readonly shutdown: (caller: Connection) => void;
     /** Logs a warning about the client at `address`. */
     readonly warn: (text: string, address: string) => void;
@@ -319,7 +320,9 @@ export class Dispatcher {
         const { listener, localAddress } = connection.session;
         const own = hostOf(localAddress);
         this.#nodes[listener === "sentinel" ? "lookUp" : "ask"](own, (nodes) => {
-          pending.resolve(plan.merge(nodes, this.#nodes.master(own)));
+          const reply = plan.merge(nodes, this.#nodes.master(own));
+          if (listener === "sentinel" && reply === NIL_ARRAY) this.#nodes.awaitMaster(connection);
+          pending.resolve(reply);
         });
         return;
       }

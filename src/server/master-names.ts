@@ -5,6 +5,7 @@
  * their name.
  */
 import { SENTINEL_NAME_BYTES_MAX, SENTINEL_NAMES_MAX } from "../base/limits.ts";
+import type { PubSub, Recipients } from "./pubsub.ts";
 
 export class MasterNames {
   /** By database, because a tenant must not learn the names of others. Least recently used first. */
@@ -40,12 +41,14 @@ export class MasterNames {
 
 /** Publishes `+switch-master` under the configured name to everyone, and under each other name to those who use it. */
 export function announceSwitch(
-  pubsub: { announce(channel: string, message: string, db?: number): void },
+  pubsub: Pick<PubSub, "announce">,
   names: { readonly configured: string; readonly asked: MasterNames },
   addresses: string,
+  sessions?: Recipients["sessions"],
 ): void {
-  pubsub.announce("+switch-master", `${names.configured} ${addresses}`);
+  pubsub.announce("+switch-master", `${names.configured} ${addresses}`, { sessions });
   for (const { db, name } of names.asked) {
-    if (name !== names.configured) pubsub.announce("+switch-master", `${name} ${addresses}`, db);
+    if (name !== names.configured)
+      pubsub.announce("+switch-master", `${name} ${addresses}`, { db, sessions });
   }
 }

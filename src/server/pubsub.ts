@@ -36,6 +36,12 @@ export interface Audience {
   vanished(kind: SubscriptionKind, name: string): void;
 }
 
+/** Limits an announcement to one database, or to some connections. */
+export interface Recipients {
+  readonly db?: number | undefined;
+  readonly sessions?: ReadonlySet<object> | undefined;
+}
+
 type Index = NameMap<Listeners>;
 
 /** The subscriptions of one tenant, or of all clients without one. */
@@ -166,14 +172,15 @@ export class PubSub implements Subscriptions {
   }
 
   /** Sends a message of the server itself to the subscribers in one database, or else to all, including tenants. */
-  announce(channel: string, message: string, db?: number): void {
-    this.#sentinel?.announce(channel, message, db);
+  announce(channel: string, message: string, { db, sessions }: Recipients = {}): void {
+    this.#sentinel?.announce(channel, message, { db, sessions });
+    const accepts = (viewer: Viewer): boolean => sessions?.has(viewer) ?? true;
     const owners =
       db === undefined
         ? new Set([...this.#channels.keys(), ...this.#patterns.keys()].map(ownerOf))
         : [db];
     for (const owner of owners) {
-      const fanOut = this.#fanOut({ channel: nameIn(owner, channel), message });
+      const fanOut = this.#fanOut({ channel: nameIn(owner, channel), message, accepts });
       // An announcement must not wait for the messages of clients.
       if (fanOut !== null) UNMETERED.deliver(owner, fanOut);
     }

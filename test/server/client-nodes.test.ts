@@ -79,13 +79,31 @@ suite("server/client-nodes", (test) => {
     scene.expectMasters(ALL);
   });
 
-  test("a master that is not ready is replaced by a leader that is", () => {
-    const scene = new SentinelScene(1);
-    scene.at(1).isReady = false;
+  test("a master that is not ready is replaced once another node is, if possible by the leader", () => {
+    for (const ready of [[1], [3], [1, 3]]) {
+      const scene = new SentinelScene(3);
+      for (const id of ALL) scene.at(id).isReady = false;
+      scene.expectMasters(ALL);
+      for (const id of ready) scene.at(id).isReady = true;
+      scene.expectMasters(ALL, ready.at(-1) ?? 0);
+    }
+  });
+
+  test("a master that leads and is not ready is replaced by a follower", () => {
+    const scene = new SentinelScene(2);
     scene.at(2).isReady = false;
-    scene.expectMasters(ALL);
-    scene.at(1).isReady = true;
     scene.expectMasters(ALL, 1);
+  });
+
+  test("the first master after a restart is announced only to the clients that found none", () => {
+    const scene = new SentinelScene(1);
+    for (const id of ALL) scene.world.node(id).kill();
+    for (const id of OTHERS) scene.restart(id);
+    scene.world.pass(5_000);
+    for (const id of OTHERS) {
+      assert.ok(OTHERS.includes(scene.masterAt(id)));
+      assert.equal([scene.at(id).followed, scene.at(id).switches], [scene.masterAt(id), []]);
+    }
   });
 
   test("the master follows the leader while a node of an older release is connected", () => {

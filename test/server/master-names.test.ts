@@ -34,6 +34,18 @@ suite("server/master-names", (test) => {
     assert.equal(tenant.messages, ["mymaster a 1 b 2", "orders a 1 b 2"]);
   });
 
+  test("an announcement for some connections reaches no others, also on an isolated port", () => {
+    const [pubsub, asked] = [new PubSub(), new MasterNames()];
+    pubsub.isolateSentinelPort();
+    const [waiting, other] = [listen(pubsub, 0), listen(pubsub, 0)];
+    asked.remember(0, "locks");
+
+    const sessions = new Set([waiting.subscriber.session]);
+    announceSwitch(pubsub, { configured: "mymaster", asked }, "b 2 b 2", sessions);
+
+    assert.equal([waiting.messages, other.messages], [["mymaster b 2 b 2", "locks b 2 b 2"], []]);
+  });
+
   test("a Sentinel master name that is too long or would add fields to the message is not remembered", () => {
     const names = new MasterNames();
     for (const name of ["", "locks a 1 c 3", "a\nb", "x".repeat(SENTINEL_NAME_BYTES_MAX + 1)]) {

@@ -3,8 +3,13 @@ import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
 import type { NodeId } from "../../src/base/ids.ts";
 import { OK } from "../../src/base/reply.ts";
+import { isCutOff, isReady } from "../../src/commands/readiness.ts";
+import type { ServerPort } from "../../src/commands/server-port.ts";
+import type { GroupStatistics } from "../../src/commands/statistics.ts";
+import type { NodeCore } from "../../src/core/node-core.ts";
 import { ClientNodes } from "../../src/server/client-nodes.ts";
 import { ClusterWorld, type ClusterOptions } from "../replica/cluster-world.ts";
+import type { SentinelPort } from "../sim/checkers/sentinel.ts";
 
 const ELECTION_TICKS = 12;
 
@@ -12,9 +17,33 @@ interface ServingNode {
   readonly nodes: ClientNodes;
   /** The messages of `+switch-master`. */
   readonly switches: string[];
+  /** The master of a client that, like Jedis, asked once when the node started and then subscribed. */
+  followed: NodeId;
   isReady: boolean;
   runsRequests: boolean;
   owesReplies: boolean;
+}
+
+/** The parts of a server that decide whether it is ready. */
+function readinessOf(core: NodeCore): ServerPort {
+  const groupStatistics = (): Partial<GroupStatistics>[] => {
+    const failed = core.outages.failedGroups();
+    return core.groups.map(({ id, summary: { leader, leaderless } }) => ({
+      ...{ group: id, leader, leaderless },
+      isDownEverywhere: failed.has(id),
+    }));
+  };
+  let hasFoundLeaders = false;
+  return {
+    groupStatistics,
+    hasFoundLeaders: () =>
+      (hasFoundLeaders ||= groupStatistics().every(
+        (one) => one.leader !== 0 || one.isDownEverywhere,
+      )),
+    isEvacuated: () => core.clients.state === "evacuated",
+    unreadiness: () => core.health.unreadiness,
+    usersState: () => "confirmed",
+  } as unknown as ServerPort;
 }
 
 export class SentinelScene {
@@ -80,16 +109,38 @@ export class SentinelScene {
     }
   }
 
+  /** The input of the Sentinel checker. A frozen node must be left out by the caller. */
+  port(id: NodeId): SentinelPort {
+    const { core } = this.world.node(id);
+    const [named, appointed] = [this.masterAt(id), core.master.node];
+    const isUnmet = named === 0 && appointed !== 0 && !core.outbound.isConnected(appointed);
+    return {
+      node: id,
+      isReady: core.clients.state === "ready",
+      named: isUnmet && this.world.node(appointed).isUp ? null : named,
+      announced: this.at(id).followed,
+    };
+  }
+
   #serve(id: NodeId): void {
     const { core } = this.world.node(id);
     const node: ServingNode = {
-      ...{ nodes: new ClientNodes(core), switches: [] },
+      ...{ nodes: new ClientNodes(core), switches: [], followed: 0 },
       ...{ isReady: true, runsRequests: true, owesReplies: false },
     };
     this.#serving.set(id, node);
-    node.nodes.watchMaster((addresses) => node.switches.push(addresses));
+    const server = readinessOf(core);
+    node.nodes.watchMaster({
+      announce: (addresses, sessions) => {
+        if (sessions === undefined) node.switches.push(addresses);
+        node.followed = Number(addresses.split(" ")[3]) - 7000;
+      },
+      isCutOff: () => isCutOff(server),
+    });
+    // A node that has just started knows no master.
+    node.nodes.awaitMaster({ session: {}, isSubscribed: true, lifecycle: { isClosed: false } });
     core.clients.start({
-      isReady: () => node.isReady && !core.group(0).summary.leaderless,
+      isReady: () => node.isReady && isReady(server),
       evacuate: () => (node.runsRequests = false),
       finishEvacuation: () => !node.owesReplies,
       resume: () => (node.runsRequests = true),

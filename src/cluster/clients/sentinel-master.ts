@@ -5,15 +5,22 @@ import { FEATURES } from "../../machine/feature-level.ts";
 import { isPreferred } from "../../machine/leader-preference.ts";
 import { nodeOf } from "../../paxos/ballot.ts";
 import type { NodeContext } from "../../router/node-context.ts";
+import { POLICY_RUNS_PER_REPORT } from "../health/node-health.ts";
+import type { Outages } from "../status/outages.ts";
 import type { ClientService } from "./client-service.ts";
 
 const NO_APPOINTMENT: Appointment = { master: 0, ballot: 0, version: 0 };
+
+/** Followers hear each other only through reports. One that has missed this many counts as silent. */
+const SILENT_REPORTS = 2;
+
+type MasterContext = NodeContext & { readonly outages: Pick<Outages, "failedGroups"> };
 
 export class SentinelMaster {
   appointment = NO_APPOINTMENT;
   /** Called when the master has changed. */
   onSwitch = (): void => undefined;
-  readonly #context: NodeContext;
+  readonly #context: MasterContext;
   readonly #service: ClientService;
   readonly #report: () => void;
   /** The election timeout, or 0 before {@link start}. Ticks do not advance while this node is paused. */
@@ -24,11 +31,13 @@ export class SentinelMaster {
   #leader: NodeId = 0;
   /** The last tick at which no heartbeats or replies to them were due from the master. */
   #unwatchedTick = 0;
-  /** The last tick at which the master was at least as ready as this node. */
+  /** The last tick at which the master was ready, or no other node was. */
   #readyTick = 0;
+  /** The last tick at which this node had no reason to appoint a master in place of a leader. */
+  #confirmedTick = 0;
   #splits = 0;
 
-  constructor(context: NodeContext, service: ClientService, report: () => void) {
+  constructor(context: MasterContext, service: ClientService, report: () => void) {
     this.#context = context;
     this.#service = service;
     this.#report = report;
@@ -45,7 +54,14 @@ export class SentinelMaster {
     const { master } = this.appointment;
     if (master !== this.#context.self) return master;
     const { leader } = this.#context.group(0).summary;
-    return this.#hears(leader, this.#timeoutTicks) && this.#isServing(master) ? master : 0;
+    const isCurrent = this.#hears(leader, this.#timeoutTicks) || this.#servesWithoutLeader();
+    return isCurrent && this.#isServing(master) ? master : 0;
+  }
+
+  /** True if the master is this node or a peer that reports regularly, and its clients should stay. */
+  get isConfirmed(): boolean {
+    const { master } = this.appointment;
+    return this.#keepsClients(master) && this.#hears(master, this.#reportTicks);
   }
 
   /** True if the master is unknown or accepts no clients, and a majority is connected to replace it. */
@@ -73,21 +89,42 @@ export class SentinelMaster {
     if (this.#timeoutTicks === 0) return;
     this.#followSplits();
     const { self, tick } = this.#context;
-    const { leader, ballot } = this.#context.group(0).summary;
+    const { leader, ballot, leaderless } = this.#context.group(0).summary;
     const { master, version } = this.appointment;
     if (this.#leader !== self && this.#leader !== master) this.#unwatchedTick = tick;
-    const state = this.#service.stateOf(master);
-    const isUnready = master !== 0 && state !== "ready" && state !== "evacuating";
-    if (!isUnready || this.#service.state !== "ready") this.#readyTick = tick;
+    if (master === 0 || this.#keepsClients(master) || this.#readyNode(Infinity) === 0)
+      this.#readyTick = tick;
+    if (!this.#servesWithoutLeader() || this.#isConfirmedByAny()) this.#confirmedTick = tick;
+    else if (tick - this.#confirmedTick >= this.#timeoutTicks) this.#appointWithoutLeader();
     // The summary learns of a new ballot before it learns of its leader.
-    if (leader === 0 || nodeOf(ballot) !== leader) return;
+    if (leaderless || leader === 0 || nodeOf(ballot) !== leader) return;
     this.#leader = leader;
     const followsLeader = this.#hasOlderPeer();
     if (leader !== self && !followsLeader) return;
-    if (master !== leader && (followsLeader || this.#mustTakeOver())) {
-      const next = master === 0 && !followsLeader ? this.#firstMaster() : leader;
-      if (this.#adopt({ master: next, ballot, version: version + 1 })) this.#report();
-    } else if (master !== 0 && this.#adopt({ master, ballot, version })) this.#report();
+    const next = followsLeader ? leader : this.#leadersChoice();
+    if (next === 0) return;
+    if (this.#adopt({ master: next, ballot, version: version + Number(next !== master) }))
+      this.#report();
+  }
+
+  /** Returns the master that this node appoints or keeps as the leader. */
+  #leadersChoice(): NodeId {
+    const { self } = this.#context;
+    const { master } = this.appointment;
+    // To a leader that is cut off, every master looks failed.
+    if (!this.#hasFailed(master) || !this.#hasMajority(this.#timeoutTicks / 2)) return master;
+    if (master === 0) return this.#isServing(self) ? this.#firstMaster() : this.#readyNode();
+    if (this.#service.state === "ready") return self;
+    // An unready leader is better than a dead master, but no better than an unready one.
+    const isDead = !this.#isServing(master) || this.#isSilent(master);
+    return this.#readyNode() || (isDead && this.#isServing(self) ? self : master);
+  }
+
+  /** All nodes normally choose the same master. Otherwise {@link #adopt} decides between their choices. */
+  #appointWithoutLeader(): void {
+    const { ballot, version } = this.appointment;
+    const master = this.#readyNode(this.#reportTicks);
+    if (master !== 0 && this.#adopt({ master, ballot, version: version + 1 })) this.#report();
   }
 
   /** The first leader soon hands over to the preferred one, whose clients save a hop. */
@@ -98,26 +135,75 @@ export class SentinelMaster {
     return this.#hears(preferred, this.#timeoutTicks) ? preferred : self;
   }
 
-  #mustTakeOver(): boolean {
+  #hasFailed(master: NodeId): boolean {
     const { self, tick, members, outbound } = this.#context;
-    const { master } = this.appointment;
-    const state = this.#service.stateOf(master);
-    const heardTick = Math.max(this.#heardTicks[master] ?? 0, this.#unwatchedTick);
-    const hasFailed =
+    if (tick - this.#readyTick >= this.#timeoutTicks) return true;
+    // A leader that stops hands over first, so that the master and the leader stay on one node.
+    if (master === self) return false;
+    return (
       !members.some(({ id }) => id === master) ||
       !outbound.isConnected(master) ||
-      state === "evacuated" ||
-      tick - Math.min(heardTick, this.#readyTick) >= this.#timeoutTicks;
-    // To a leader that is cut off, every master looks failed.
-    return hasFailed && this.#isServing(self) && this.#hasMajority(this.#timeoutTicks / 2);
+      this.#service.stateOf(master) === "evacuated" ||
+      this.#isSilent(master)
+    );
   }
 
-  /** Returns true if the appointment is newer than the known one. */
+  /** Meaningful only on the leader. */
+  #isSilent(master: NodeId): boolean {
+    const { self, tick } = this.#context;
+    const heardTick = Math.max(this.#heardTicks[master] ?? 0, this.#unwatchedTick);
+    return master !== self && tick - heardTick >= this.#timeoutTicks;
+  }
+
+  /** Returns the ready member with the lowest ID among those heard recently, or 0. */
+  #readyNode(withinTicks = this.#timeoutTicks / 2): NodeId {
+    const ready = this.#context.members.find(
+      ({ id }) => this.#service.stateOf(id) === "ready" && this.#hears(id, withinTicks),
+    );
+    return ready?.id ?? 0;
+  }
+
+  /** True if group 0 has no leader anywhere, and this node is ready for the other groups. That needs placement. */
+  #servesWithoutLeader(): boolean {
+    const context = this.#context;
+    if (!context.group(0).summary.leaderless || this.#service.state !== "ready") return false;
+    return context.outages.failedGroups().has(0);
+  }
+
+  /** The word of a peer counts too. Otherwise two nodes without a link would take the clients from each other. */
+  #isConfirmedByAny(): boolean {
+    const { members, reports } = this.#context;
+    const confirms = (peer: NodeId): boolean => {
+      const report = reports.of(peer)?.clients;
+      return report?.master === this.appointment.master && report.confirmsMaster;
+    };
+    return (
+      this.isConfirmed ||
+      members.some(({ id }) => confirms(id) && this.#hears(id, this.#reportTicks))
+    );
+  }
+
+  /** An evacuating master keeps its clients until they have their replies. */
+  #keepsClients(node: NodeId): boolean {
+    const state = this.#service.stateOf(node);
+    return state === "ready" || state === "evacuating";
+  }
+
+  get #reportTicks(): number {
+    const { policyMs, tickMs } = this.#context.timings;
+    const intervalTicks = POLICY_RUNS_PER_REPORT * Math.max(1, Math.round(policyMs / tickMs));
+    return SILENT_REPORTS * intervalTicks + this.#timeoutTicks;
+  }
+
+  /** Returns true if the appointment is newer than the known one. Of two equally new ones, the lower node ID wins. */
   #adopt({ master, ballot, version }: Appointment): boolean {
     const known = this.appointment;
-    if ((ballot - known.ballot || version - known.version) <= 0) return false;
+    const order = ballot - known.ballot || version - known.version || known.master - master;
+    if (order <= 0) return false;
     this.appointment = { master, ballot, version };
-    if (master !== known.master) this.onSwitch();
+    if (master === known.master) return true;
+    this.#readyTick = this.#confirmedTick = this.#context.tick;
+    this.onSwitch();
     return true;
   }
 

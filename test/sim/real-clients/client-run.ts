@@ -10,6 +10,7 @@ import type { Platform } from "../../../src/client/platform.ts";
 import { clientSettings, type ClientOptions } from "../../../src/client/options.ts";
 import { HOLD_END_KINDS } from "../../../src/machine/events.ts";
 import { FEATURES } from "../../../src/machine/feature-level.ts";
+import { sentinelProblem } from "../checkers/sentinel.ts";
 import { EventQueue } from "../event-queue.ts";
 import { LASTING, planFaults, type Fault } from "../faults.ts";
 import { SimProcess } from "../host/process.ts";
@@ -199,9 +200,18 @@ export class ClientRun implements LinkWorld, ProgramWorld {
   }
 
   #masterProblem(): string | null {
-    const masters = this.#cluster.nodes.flatMap(({ core }) => core?.master.node ?? []);
+    const ports = this.#cluster.nodes
+      .flatMap(({ core }) => core ?? [])
+      .map(({ self, clients, master }) => ({
+        node: self,
+        isReady: clients.state === "ready",
+        named: master.node,
+      }));
+    const masters = ports.map(({ named }) => named);
     const isAgreed = masters.every((master) => master !== 0 && master === masters[0]);
-    return isAgreed ? null : `the nodes report the Sentinel masters ${masters.join()}`;
+    return isAgreed
+      ? sentinelProblem(ports)
+      : `the nodes report the Sentinel masters ${masters.join()}`;
   }
 
   async #drill(): Promise<void> {
