@@ -13,6 +13,7 @@ import type { NodeStatus, RestoreStatus } from "../admin/status.ts";
 import type { ClientNode } from "./plan.ts";
 import type { Denial, Session, TrackingOptions } from "./session.ts";
 import type {
+  FlowStatistics,
   GroupStatistics,
   LockStatistics,
   ServerStatistics,
@@ -232,12 +233,8 @@ export interface LockPort {
 
 /** Tenants and their rate limits. A tenant is identified by its database number. */
 export interface TenantPort {
-  /** Counts a request. Returns an error if the tenant is over its rate limit, or null. */
-  request(db: number): ErrorReply | null;
-  /** Charges an expensive request that was already admitted as `requests` additional requests, see `tenant-cost.ts`. */
-  charge(db: number, requests: number): void;
-  /** The tenant's RATE limit, or Infinity. */
-  rate(db: number): number;
+  /** The tenant's name and its RATE, which is Infinity if it is not set. Null if the database has no tenant. */
+  rate(db: number): { readonly name: string; readonly rate: number } | null;
   /** The tenant's NXWAIT and NXWAITKEYS. Each is null if it is not set, or if the database has no tenant. */
   nxWait(db: number): { readonly waitMs: number | null; readonly keys: string | null };
   /** True if the cluster has at least one tenant. */
@@ -245,6 +242,8 @@ export interface TenantPort {
   /** Returns the named tenant's database, or null if there is no such tenant. */
   database(name: string): number | null;
   usage(db: number): TenantUsage;
+  /** The tenants, and the users without a tenant, that have recently used this node. */
+  flows(): readonly (readonly [owner: { tenant: string } | { user: string }, FlowStatistics])[];
   /** This node's copy of all tenant records. */
   records(): readonly (readonly [name: string, record: TenantRecord])[];
 }

@@ -1,6 +1,5 @@
 /** The state of a client connection that commands can read and change. The `server` layer owns the connection. */
 import type { NameMap } from "../base/name-map.ts";
-import type { ErrorReply } from "../base/reply.ts";
 import type { WatchedKey } from "../machine/operation.ts";
 import type { CommandMetadata } from "./metadata.ts";
 
@@ -25,8 +24,6 @@ export interface Session {
    * an administrator's commands never count (`none`).
    */
   rated: "each" | "next" | "none";
-  /** Applies to the current command only. @default unchecked */
-  admission?: Admission;
   name: string;
   libraryName: string;
   libraryVersion: string;
@@ -112,6 +109,3 @@ export interface Denial {
   /** The forbidden command (its full name), key or channel. */
   readonly object: string;
 }
-
-/** Whether the server has already counted a command against its tenant's RATE, or the error if it has rejected it. */
-export type Admission = "unchecked" | "counted" | ErrorReply;

@@ -30,6 +30,8 @@ export interface CommandSpec extends CommandMetadata {
    * command needs one, because scripts on older nodes would fail with an unknown-command error.
    */
   readonly level?: number;
+  /** For a command with `run`: true if the call may renew a lease, so that a tenant's RATE must not refuse it. */
+  readonly renews?: (args: readonly string[]) => boolean;
   /** Plans a command that needs the session, the server or several groups. It takes precedence over `run` and `parse`. */
   readonly plan?: (args: readonly string[], session: Session, server: ServerPort) => Plan;
 }

@@ -72,9 +72,26 @@ export interface TrackingStatistics {
   readonly prefixes: number;
 }
 
-export interface TenantUsage {
-  /** Requests per second on all nodes together, including rejected requests. */
+/** The totals of a tenant, or of a user without a tenant, in this node's fair queue. */
+export interface FlowStatistics {
+  /** The estimated work of its commands and deliveries. */
+  readonly workMs: Millis;
+  /** The sum of the times for which its commands have waited to start. */
+  readonly waitedMs: Millis;
+  /** The number of its commands that are waiting to start. */
+  readonly queued: number;
+}
+
+/** Like {@link FlowStatistics}, with the times of the last second only. */
+export type FlowLoad = FlowStatistics;
+
+/** Covers all nodes. */
+export interface TenantUsage extends StoredUsage, FlowLoad {
+  /** Requests per second, including rejected requests. */
   readonly rate: number;
+}
+
+export interface StoredUsage {
   readonly locks: number;
   readonly waiters: number;
   readonly bytes: number;

@@ -84,7 +84,6 @@ import { slowlogSpec } from "./redis/slowlog.ts";
 import type { CommandSpec, Parsed } from "./spec.ts";
 import { refusing } from "./spec.ts";
 import { tenantCallSpec } from "./access/tenant-call.ts";
-import { argumentsCost, replyCost } from "./access/tenant-cost.ts";
 import { tenantSpec } from "./access/tenant.ts";
 import { isForTenants } from "./access/tenant-access.ts";
 import { isQueued, queue, refuse, transactionSpecs } from "./redis/transaction.ts";
@@ -274,18 +273,15 @@ export function planCommand(
   if (command === null) {
     return isHttp(args) ? CLOSE_HTTP : answer(refuse(session, "", notFound(args)));
   }
-  const { db } = session;
-  const isRateLimited = isTenantDatabase(db) && session.rated !== "none";
   const error =
     admissionError(command, args, session, server) ??
-    (isTenantDatabase(session.db) ? tenantError(command, { session, server, byExec }) : null) ??
+    (isTenantDatabase(session.db) ? tenantError(command) : null) ??
     denialOf(command, args, { session, server, byExec });
   if (error !== null) return answer(refuse(session, command.spec.name, error));
   if (session.listener === "cluster" && !byExec) {
     const moved = redirection(command.spec, args, session, server);
     if (moved !== null) return answer(moved);
   }
-  if (isRateLimited && !byExec) server.tenants.charge(db, argumentsCost(args));
   const { transaction } = session;
   const { spec } = command;
   if (transaction !== null && isQueued(spec)) return queue(transaction, args);
@@ -295,11 +291,7 @@ export function planCommand(
       if (lookup(one)?.spec.flags.includes("admin") === false) showMonitors(one, session, server);
     }
   }
-  if (spec.plan !== undefined) {
-    const plan = checkLimits(spec.plan(args, session, server));
-    if (isRateLimited) server.tenants.charge(db, replyCost(plan, db, server.tenants));
-    return plan;
-  }
+  if (spec.plan !== undefined) return checkLimits(spec.plan(args, session, server));
   if (spec.run !== undefined) return planParsed(asSent(command, args, session.db));
   // A container command such as CONFIG never gets here: without a subcommand it fails the arity check.
   return planParsed(present(spec.parse, "the command has a handler")(args, session.db));
@@ -346,18 +338,8 @@ interface Caller {
   readonly byExec: boolean;
 }
 
-/** Returns an error if tenants may not run the command or this tenant is over its rate limit, otherwise null. */
-function tenantError(
-  { spec, beforeAuth }: Command,
-  { session, server, byExec }: Caller,
-): ErrorReply | null {
-  if (!isForTenants(spec)) return errors.notForTenants(spec.name);
-  // A transaction's commands were already counted when they were queued.
-  if (beforeAuth || byExec || session.rated === "none") return null;
-  if (session.rated === "next") session.rated = "none";
-  const { admission = "unchecked" } = session;
-  if (admission === "unchecked") return server.tenants.request(session.db);
-  return admission === "counted" ? null : admission;
+function tenantError({ spec }: Command): ErrorReply | null {
+  return isForTenants(spec) ? null : errors.notForTenants(spec.name);
 }
 
 /** Checks the user's ACL permissions. Records a denial in ACL LOG and returns its error; returns null if allowed. */

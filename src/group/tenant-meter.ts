@@ -1,5 +1,6 @@
-/** The port through which all parts of a node charge the time of their work to the tenant that caused it. */
+/** The port through which the parts of a node report the work of commands, and hand over deliveries, to the fair queue. */
 import type { Millis } from "../base/ids.ts";
+import type { Operation } from "../machine/operation.ts";
 
 /** Work for subscribers or watchers that can stop and continue later. */
 export interface Delivery {
@@ -13,18 +14,22 @@ export interface Delivery {
 
 /** In all methods, `db` is the database of a tenant, or 0 for the clients without one. */
 export interface TenantMeter {
-  /** Starts a measurement, and returns the mark for {@link stop}. */
-  start(): Millis;
-  /** Charges the time since `mark`, except for `freeMs` and for the measurements nested in it. `sha` names a script. */
-  stop(db: number, mark: Millis, freeMs?: Millis, sha?: string, isAtLimit?: boolean): void;
+  /** Reports an operation that has run on this node. `steps` is 0 unless it is a script or transaction. */
+  measured(db: number, kind: string, steps: number, ms: Millis): void;
   /** Runs a delivery after the tenant's earlier ones. Usually it is finished when this returns. */
   deliver(db: number, delivery: Delivery): void;
 }
 
+/** Operations of one kind are expected to take similar work. Each script is a kind. */
+export function workKind(operation: Operation | { readonly kind: "element" }): string {
+  if (operation.kind === "eval") return operation.sha;
+  if (operation.kind === "guard") return workKind(operation.operation);
+  return operation.kind === "command" ? (operation.args[0] ?? "").toLowerCase() : operation.kind;
+}
+
 /** Measures nothing, and finishes each delivery at once. */
 export const UNMETERED: TenantMeter = {
-  start: () => 0,
-  stop: () => undefined,
+  measured: () => undefined,
   deliver(_db, delivery) {
     while (!delivery.step());
   },

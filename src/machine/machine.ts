@@ -68,8 +68,8 @@ export interface PlacedRead {
 export interface Budget {
   readonly isSpent: boolean;
   start(operation: Operation): void;
-  /** Charges the operation that has run since {@link start}. */
-  charge(reply: Reply): void;
+  /** Charges the operation that has run since {@link start}. See {@link Machine.takeSteps} for `steps`. */
+  charge(reply: Reply, steps: number): void;
 }
 
 const UNLIMITED: Budget = { isSpent: false, start: () => undefined, charge: () => undefined };
@@ -248,7 +248,7 @@ export class Machine {
       this.#keyspace.client = "";
       this.#serveWaiters();
       this.#position = -1;
-      if (isCharged) budget.charge(reply);
+      if (isCharged) budget.charge(reply, this.takeSteps());
     }
   }
 
@@ -302,6 +302,14 @@ export class Machine {
     this.#keyspace.hits = hits;
     this.#keyspace.misses = misses;
     return reply;
+  }
+
+  /** Returns the steps of the last script or transaction, or 0 if none has run since the last call. */
+  takeSteps(): number {
+    const { work } = this.#keyspace;
+    const { lastTotal } = work;
+    work.lastTotal = 0;
+    return lastTotal;
   }
 
   /** True if the last {@link read} found an overdue key. */
@@ -378,7 +386,7 @@ export class Machine {
       read.reply = this.read(read.operation, read.arrival ?? entry);
       events.endOperation();
       this.#keyspace.begin(entry, false);
-      if (isCharged) budget.charge(read.reply);
+      if (isCharged) budget.charge(read.reply, this.takeSteps());
     }
   }
 }

@@ -19,7 +19,7 @@ import type { PeerListener } from "../transport/listener.ts";
 import type { AutoJoin } from "./auto-join.ts";
 import { awaitVerdict, checkDirectory } from "./bootstrap.ts";
 import { listenToAll, loadTls } from "./client-ports.ts";
-import { processCpuMs, systemClock, systemScheduler } from "./clock.ts";
+import { systemClock, systemScheduler } from "./clock.ts";
 import { listenToPeers } from "./cluster.ts";
 import type { DataFolder } from "./data-folder.ts";
 import { openDataFolder, storageError } from "./data-folder.ts";
@@ -70,7 +70,6 @@ export async function startNode(
     warn: (text, address) => log.warn({ address }, text),
     tickMs: configuration.tickMs,
     memoryBytes: memory.memoryBytes,
-    cpuMs: processCpuMs,
   });
   checkDirectory(configuration);
   const sinks = await openHistorySinks(configuration, stdout, log);

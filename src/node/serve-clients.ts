@@ -77,10 +77,9 @@ export async function serveClients(parts: ServingParts): Promise<void> {
     locks,
     routes,
     historyQueries: openHistoryQueries(configuration, core),
-    tenantRates: parts.tenantRates,
     port,
   });
-  server.paceTenants(serverPort);
+  server.traffic.port = serverPort;
   server.tlsError = (error) => core.routes.tlsError(error);
   server.isUnready = () => core.health.unreadiness !== null;
   server.intake.writesInFlight = () => core.load.operations;
@@ -108,6 +107,7 @@ export async function serveClients(parts: ServingParts): Promise<void> {
     port: serverPort,
     pubsub: server.pubsub,
     tracking: server.tracking,
+    traffic: server.traffic,
     locks,
     nxWaits: new NxWaits({
       locks: core.locks,

@@ -12,7 +12,6 @@ import { NodeCore } from "../core/node-core.ts";
 import { FEATURE_LEVEL } from "../machine/feature-level.ts";
 import { createLuaEngine } from "../machine/script/engine.ts";
 import type { Server } from "../server/server.ts";
-import { TenantRates } from "../server/tenants/tenant-rates.ts";
 import type { PeerListener } from "../transport/listener.ts";
 import type { PeerTransport } from "../transport/peer-transport.ts";
 import type { TlsIdentity } from "../transport/tls.ts";
@@ -49,7 +48,6 @@ export interface StartedCore {
   readonly core: NodeCore;
   readonly transport: PeerTransport | null;
   readonly bootstrap: Bootstrap;
-  readonly tenantRates: TenantRates;
   /** True if the recovered log changes users, in entries that may not have been applied yet. */
   readonly changesUsers: boolean;
 }
@@ -63,14 +61,13 @@ export async function startCore(parts: CoreParts): Promise<StartedCore> {
   const groupParts = groupOptions(configuration, folder, machine);
   let transport: PeerTransport | null = null;
   let core: NodeCore;
-  const { tenantTime } = server;
-  tenantTime.peers = {
+  const { traffic } = server;
+  traffic.peers = {
     reports: () => core.demandsElsewhere(),
     tell: () => {
       core.reportDemand();
     },
   };
-  const tenantRates = new TenantRates(systemClock, tenantTime.peers);
   try {
     const members = foundingMembers(configuration, folder);
     const bootstrap = prepareBootstrap(configuration, folder, members, log);
@@ -165,17 +162,14 @@ export async function startCore(parts: CoreParts): Promise<StartedCore> {
         server.pubsub.deliver(channel, message, sharded);
       },
       onSubscriptionsAsked: (question) => {
-        const mark = tenantTime.start();
+        const startedMs = systemClock.monotonicMs();
         const reply = subscriptionsReply(question, server.pubsub);
-        tenantTime.stop(askerOf(question), mark);
+        const tookMs = systemClock.monotonicMs() - startedMs;
+        traffic.measured(askerOf(question), "subscriptions", 0, tookMs);
         return reply;
       },
-      tenantMeter: tenantTime,
-      tenantDemand: () => {
-        // A degraded node is slow for reasons of its own, and must not delay the clients of other nodes.
-        const delays = server.isUnready() ? [] : tenantTime.report();
-        return [tenantRates.report(), ...delays].join(" ");
-      },
+      tenantMeter: traffic,
+      tenantDemand: () => traffic.report(),
       compiles: (sha, body) => scripts.compile(sha, body, FEATURE_LEVEL) === null,
     });
     const recovered = recoverGroups({
@@ -190,7 +184,7 @@ export async function startCore(parts: CoreParts): Promise<StartedCore> {
     if (transport === null) await startGroups();
     else await startPeers(bootstrap, { transport, core, startGroups });
     warmScriptsForTenants(core, scripts, systemScheduler);
-    return { core, transport, bootstrap, tenantRates, changesUsers };
+    return { core, transport, bootstrap, changesUsers };
   } catch (thrown) {
     await transport?.close();
     throw thrown;

@@ -222,7 +222,7 @@ export class LeaderReads {
     if (isOverBudget && this.#group.diskRefusal === null) return undefined;
     this.#budget.start(operation);
     const reply = this.#readState(operation, method);
-    this.#budget.charge(reply);
+    this.#budget.charge(reply, this.#group.machine.takeSteps());
     return reply;
   }
 

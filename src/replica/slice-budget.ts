@@ -1,13 +1,14 @@
 /**
- * Limits the time and the reply bytes that heavy operations take in one turn of the replica loop. The time is also
- * charged to their tenants, which changes no result.
+ * Limits the time and the reply bytes that heavy operations take in one turn of the replica loop. Their work is also
+ * reported to the fair queue, which changes no result.
  */
 import type { Millis } from "../base/ids.ts";
-import { REPLY_BYTES_MAX, TENANT_FREE_CPU_MS } from "../base/limits.ts";
+import { REPLY_BYTES_MAX } from "../base/limits.ts";
 import type { Clock } from "../base/ports.ts";
 import type { Reply } from "../base/reply.ts";
-import { isError, isLimitError } from "../base/reply.ts";
+import { isLimitError } from "../base/reply.ts";
 import type { TenantMeter } from "../group/tenant-meter.ts";
+import { workKind } from "../group/tenant-meter.ts";
 import type { Budget } from "../machine/machine.ts";
 import { tenantOf } from "../machine/namespace.ts";
 import type { Operation } from "../machine/operation.ts";
@@ -32,8 +33,7 @@ export class SliceBudget implements Budget {
   readonly #meter: TenantMeter;
   /** The tenant of the running operation, or 0. */
   #tenant = 0;
-  #mark = 0;
-  #sha: string | undefined;
+  #kind = "";
   #startedMs = 0;
   #ms = 0;
   #bytes = 0;
@@ -62,27 +62,15 @@ export class SliceBudget implements Budget {
 
   start(operation: Operation): void {
     this.#tenant = senderOf(operation);
-    if (this.#tenant !== 0) {
-      this.#sha = operation.kind === "eval" ? operation.sha : undefined;
-      this.#mark = this.#meter.start();
-    }
+    this.#kind = workKind(operation);
     if (this.#clock !== null) this.#startedMs = this.#clock.monotonicMs();
   }
 
-  charge(reply: Reply): void {
-    if (this.#tenant !== 0)
-      this.#meter.stop(
-        this.#tenant,
-        this.#mark,
-        isError(reply) ? 0 : TENANT_FREE_CPU_MS,
-        this.#sha,
-        isLimitError(reply),
-      );
-    if (this.#clock !== null) {
-      const tookMs = this.#clock.monotonicMs() - this.#startedMs;
-      if (tookMs >= SLOW_MS && isLimitError(reply)) this.#slowAtMs = this.#startedMs;
-      this.#ms += tookMs;
-    }
+  charge(reply: Reply, steps: number): void {
+    const tookMs = this.#clock === null ? 0 : this.#clock.monotonicMs() - this.#startedMs;
+    this.#meter.measured(this.#tenant, this.#kind, steps, tookMs);
+    if (tookMs >= SLOW_MS && isLimitError(reply)) this.#slowAtMs = this.#startedMs;
+    this.#ms += tookMs;
     this.#bytes += replyBytes(reply, REPLY_BYTES_MAX);
     this.isSpent ||= this.#ms >= this.#limits.ms || this.#bytes >= this.#limits.bytes;
   }

@@ -44,12 +44,10 @@ export const PAUSE = {
   heavyWindow: 1 << 3,
   /** `StaleInput` has yet to determine whether the client has disconnected. */
   staleInput: 1 << 4,
-  /** `TenantPacer` throttles the connection's tenant. */
-  tenantRate: 1 << 5,
-  /** A buffer, pipeline or rate limit was reached. The socket is read only while the client has many replies to read. */
-  backPressure: 1 << 6,
+  /** A buffer or pipeline limit was reached. The socket is read only while the client has many replies to read. */
+  backPressure: 1 << 5,
   /** The client has sent SHUTDOWN. This pause never ends. */
-  shutdown: 1 << 7,
+  shutdown: 1 << 6,
 } as const;
 
 /** The pauses that keep a connection open after its client has closed, so that the buffered commands still run. */
@@ -107,6 +105,8 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
   #yieldsToInput = false;
   /** A command that runs once all earlier commands are answered. It delays all later commands. */
   #postponed: (() => void) | null = null;
+  /** False if the postponed command need not wait for those replies. */
+  #awaitsReplies = true;
   /** When the `heavyWindow` pause began. */
   #windowFullSinceMs = 0;
   /** The input chunks that arrived while the connection was paused, and the bytes reported to the host for them. */
@@ -156,10 +156,6 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     return isOpen && (this.pausedBy & PAUSE.postponed) === 0 && this.#decoder.bufferedBytes === 0;
   }
 
-  get hasUnparsed(): boolean {
-    return this.#decoder.bufferedBytes > 0;
-  }
-
   get isReadFirst(): boolean {
     return (this.pausedBy & PAUSE.staleInput) !== 0;
   }
@@ -177,15 +173,6 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
   takeTurn(): void {
     if ((this.pausedBy & PAUSE.backPressure) !== 0) this.resume();
     else this.#runLater();
-  }
-
-  throttle(): void {
-    this.pausedBy |= PAUSE.tenantRate;
-  }
-
-  unthrottle(): void {
-    this.pausedBy &= ~PAUSE.tenantRate;
-    this.resume();
   }
 
   /** For SHUTDOWN: stops reading but stays open, because closing tells the client that all data is on disk. */
@@ -217,12 +204,14 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
   postpone(command: () => void): void {
     this.pausedBy |= PAUSE.postponed;
     this.#postponed = command;
+    this.#awaitsReplies = true;
   }
 
-  /** Like {@link postpone}, but the command also waits until {@link release} is called. */
-  holdBack(command: () => void): void {
+  /** Like {@link postpone}, but the command also waits until {@link release} is called, or only for that. */
+  holdBack(command: () => void, awaitsReplies = true): void {
     this.pausedBy |= PAUSE.postponed | PAUSE.heldBack;
     this.#postponed = command;
+    this.#awaitsReplies = awaitsReplies;
   }
 
   release(): void {
@@ -239,8 +228,8 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
   /** Call this after replies have left the queue. */
   runPostponedIfDue(): void {
     const command = this.#postponed;
-    if (command === null || this.#output.queue.length > 0 || (this.pausedBy & PAUSE.heldBack) !== 0)
-      return;
+    if (command === null || (this.pausedBy & PAUSE.heldBack) !== 0) return;
+    if (this.#awaitsReplies && this.#output.queue.length > 0) return;
     this.pausedBy &= ~PAUSE.postponed;
     this.#postponed = null;
     // As for blocking commands, the waiting time does not count for SLOWLOG.
@@ -263,7 +252,6 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     if (this.#lifecycle.isClosed || this.#lifecycle.isEnding) return;
     const queue = this.#output.queue;
     if (
-      (this.pausedBy & PAUSE.tenantRate) !== 0 ||
       (this.window.isFull && this.#decoder.bufferedBytes >= BLOCKED_INPUT_BYTES_MAX) ||
       this.#host.intake.isWaiting(this) ||
       queue.length >= PIPELINE_MAX / 2 ||
@@ -421,7 +409,6 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     }
     const queue = this.#output.queue;
     if (
-      (this.pausedBy & PAUSE.tenantRate) === 0 &&
       queue.length < PIPELINE_MAX &&
       queue.requestBytes + queue.replyBytes < CONNECTION_INPUT_BYTES_MAX &&
       this.#output.hasRoom(this.#socket.writableLength)

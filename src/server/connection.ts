@@ -29,6 +29,7 @@ import type { ReplyOwner } from "./reply-queue.ts";
 import { PendingReply } from "./reply-queue.ts";
 import type { ClientSession } from "./session.ts";
 import type { SlowLog } from "./slow-log.ts";
+import type { StartedCommand } from "./tenants/command-queue.ts";
 import type { TrackedCommand } from "./tracker.ts";
 import { Lane } from "../router/lane.ts";
 
@@ -57,6 +58,8 @@ export class Connection implements ReplyOwner, Subscriber {
   readonly #decoder: RequestDecoder;
   /** The current command, if the client uses CLIENT TRACKING. */
   tracked: TrackedCommand | null = null;
+  /** The current command, if it counts in the fair queue. */
+  started: StartedCommand | null = null;
   /** True if the next {@link flush} writes a push message. */
   hasPushes = false;
   /** Called once, when the client can no longer receive replies. */
@@ -159,6 +162,7 @@ export class Connection implements ReplyOwner, Subscriber {
   /** Replies to the current command immediately. */
   reply(reply: Reply, args: readonly string[]): void {
     const sent = sendable(reply);
+    if (this.started !== null) finishStarted(this, sent);
     this.#logIfSlow(args, this.input.chunkAtMs);
     if (this.#output.queue.length === 0) {
       this.#output.write(sent, this.session.protocol, this.#takeSilence());
@@ -173,6 +177,7 @@ export class Connection implements ReplyOwner, Subscriber {
 
   /** Confirms SUBSCRIBE and similar commands immediately, even after CLIENT REPLY OFF. */
   confirm(replies: readonly PushReply[], args: readonly string[]): void {
+    finishStarted(this, null);
     this.#takeSilence();
     this.#logIfSlow(args, this.input.chunkAtMs);
     for (const reply of replies) {
@@ -247,6 +252,7 @@ export class Connection implements ReplyOwner, Subscriber {
    * time does not count for SLOWLOG.
    */
   block(finish: ((reply: Reply) => Reply) | undefined): PendingReply {
+    finishStarted(this, null);
     const pending = this.#push(NO_ARGUMENTS, finish, false);
     this.input.block(pending);
     return pending;
@@ -263,6 +269,7 @@ export class Connection implements ReplyOwner, Subscriber {
    */
   blockUntilInput(pending: PendingReply, blocker: Blocker): void {
     pending.args = NO_ARGUMENTS;
+    finishStarted(pending, null);
     this.input.block(pending, blocker);
   }
 
@@ -317,6 +324,7 @@ export class Connection implements ReplyOwner, Subscriber {
   }
 
   resolved(pending: PendingReply): void {
+    if (pending.started !== null) finishStarted(pending, pending.reply);
     if (this.lifecycle.isClosed) return;
     const wasBlocked = pending === this.input.blocked;
     if (wasBlocked) this.input.unblock();
@@ -440,6 +448,8 @@ export class Connection implements ReplyOwner, Subscriber {
       client: this.session.identity,
       finish,
     });
+    pending.started = this.started;
+    this.started = null;
     this.#output.queue.push(pending);
     return pending;
   }
@@ -483,6 +493,11 @@ export class Connection implements ReplyOwner, Subscriber {
       clientName: this.session.name,
     });
   }
+}
+
+function finishStarted(holder: { started: StartedCommand | null }, reply: Reply): void {
+  holder.started?.finish(replyBytes(reply, REPLY_BYTES_MAX));
+  holder.started = null;
 }
 
 /** Returns the reply, or an error if the reply is too large to encode. */

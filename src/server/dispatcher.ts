@@ -50,6 +50,7 @@ import type { NxWaits } from "./locks/nx-waits.ts";
 import { planAfterFailure } from "./planning-failure.ts";
 import type { PubSub } from "./pubsub.ts";
 import type { Counters } from "./statistics.ts";
+import type { TenantTraffic } from "./tenants/tenant-traffic.ts";
 import type { Tracking } from "./tracking.ts";
 
 /** Replaces the plan of a command whose client has already disconnected, see `StaleInput`. */
@@ -88,6 +89,7 @@ export class Dispatcher {
   readonly #port: ServerPort;
   readonly #pubsub: PubSub;
   readonly #tracking: Tracking;
+  readonly #traffic: Pick<TenantTraffic, "admit">;
   readonly #locks: LockPlans;
   readonly #nxWaits: NxWaits;
   readonly #counters: Counters;
@@ -107,6 +109,7 @@ export class Dispatcher {
     readonly port: ServerPort;
     readonly pubsub: PubSub;
     readonly tracking: Tracking;
+    readonly traffic: Pick<TenantTraffic, "admit">;
     readonly locks: LockPlans;
     readonly nxWaits: NxWaits;
     readonly counters: Counters;
@@ -125,6 +128,7 @@ export class Dispatcher {
     this.#port = options.port;
     this.#pubsub = options.pubsub;
     this.#tracking = options.tracking;
+    this.#traffic = options.traffic;
     this.#locks = options.locks;
     this.#nxWaits = options.nxWaits;
     this.#counters = options.counters;
@@ -178,12 +182,29 @@ export class Dispatcher {
     const mayAdminister =
       plan.kind !== "operation" && plan !== CLIENT_LEFT && plan !== OVERLOADED && plan !== DEGRADED;
     if (mayAdminister) plan = this.#audited(plan, args, connection);
-    if (this.#node.history.gate.isClosed && RECORDED_PLANS.has(plan.kind))
-      this.#awaitHistory(plan, args, connection);
-    else this.#execute(plan, args, connection);
+    const verdict = this.#traffic.admit(plan, connection);
+    if (verdict === null) this.#start(plan, args, connection);
+    else if (typeof verdict === "function") verdict(this.#starter(plan, args, connection));
+    else connection.reply(verdict, args);
     if (tracking === null) return;
     connection.tracked = null;
     tracking.commandEnds(session);
+  }
+
+  #start(plan: Plan, args: readonly string[], connection: Connection): void {
+    if (this.#node.history.gate.isClosed && RECORDED_PLANS.has(plan.kind))
+      this.#awaitHistory(plan, args, connection);
+    else this.#execute(plan, args, connection);
+  }
+
+  /** Returns a function that starts the connection's current command later. */
+  #starter(plan: Plan, args: readonly string[], connection: Connection): () => void {
+    const { tracked } = connection;
+    return () => {
+      connection.tracked = tracked;
+      this.#start(plan, args, connection);
+      connection.tracked = null;
+    };
   }
 
   /** Replaces the plan of a command that needs a group with `refusal`. */

@@ -1,6 +1,5 @@
 /** The error replies that the server returns independently of any particular command. */
 import { PATTERNS_MAX, SUBSCRIPTIONS_BYTES_MAX } from "../base/limits.ts";
-import type { ErrorReply } from "../base/reply.ts";
 import { errorReply } from "../base/reply.ts";
 
 export { NO_SCRIPT, REPLY_TOO_LONG } from "../commands/error-replies.ts";
@@ -72,9 +71,3 @@ export const FOREIGN_SESSION = errorReply(
 export const DEGRADED = errorReply(
   "TRYAGAIN this node is degraded and its requests time out; nothing was done, retry on another node",
 );
-
-export function tenantOutOfTime(retryMs: number): ErrorReply {
-  return errorReply(
-    `QUOTA the tenant causes more work than its limit RATE allows; come back in ${retryMs} ms`,
-  );
-}

@@ -18,11 +18,6 @@ export interface HeavyTotal {
   inFlight: number;
 }
 
-/** Counts the heavy commands of several connections. */
-export interface HeavyCounter {
-  count(change: number): void;
-}
-
 export class HeavyWindow {
   /** True if the connection's next command must wait for a reply. */
   isFull = false;
@@ -31,21 +26,12 @@ export class HeavyWindow {
   /** True if a write has started since the window was last empty. */
   hasWrites = false;
   readonly #total: HeavyTotal;
-  #shared: HeavyCounter | null = null;
   #size = HEAVY_WINDOW_START;
   #inFlight = 0;
   #isClosed = false;
 
   constructor(total: HeavyTotal) {
     this.#total = total;
-  }
-
-  /** Also reports the connection's commands to `counter`, instead of to an earlier one. */
-  shareWith(counter: HeavyCounter): void {
-    if (counter === this.#shared) return;
-    this.#shared?.count(-this.#inFlight);
-    this.#shared = counter;
-    counter.count(this.#inFlight);
   }
 
   started(isWrite: boolean): void {
@@ -72,7 +58,6 @@ export class HeavyWindow {
     if (this.#isClosed) return;
     this.#inFlight += change;
     this.#total.inFlight += change;
-    this.#shared?.count(change);
     if (this.#inFlight === 0) this.hasWrites = false;
     // Many small windows add up, so on a busy node only connections with cheap replies may pipeline.
     const isCrowded = this.#size <= HEAVY_WINDOW_START && this.#total.inFlight > HEAVY_WINDOW_MAX;

@@ -9,6 +9,7 @@ import type { ClientIdentity } from "../base/client-identity.ts";
 import type { Reply } from "../base/reply.ts";
 import type { RequestTrace } from "../group/request-trace.ts";
 import type { ClientContext, Lane, RoutedSink } from "../router/lane.ts";
+import type { StartedCommand } from "./tenants/command-queue.ts";
 import type { TrackedCommand } from "./tracker.ts";
 
 /** The connection that owns a queue and writes the replies that reach its head. */
@@ -36,6 +37,8 @@ export class PendingReply implements RoutedSink, ClientContext {
   encoded: Uint8Array | null = null;
   /** True if the command counts against the connection's `HeavyWindow`. */
   isHeavy = false;
+  /** Set while the command counts in the fair queue. */
+  started: StartedCommand | null = null;
   readonly #owner: ReplyOwner;
   /** Kept for the slow log, and cleared once the command is done. */
   args: readonly string[];

@@ -11,7 +11,7 @@ import { Voting } from "../cluster/members/voting.ts";
 import { AclLog } from "../commands/access/acl-log.ts";
 import { requiredGroups } from "../commands/readiness.ts";
 import type { ServerPort } from "../commands/server-port.ts";
-import type { GroupStatistics, TenantUsage } from "../commands/statistics.ts";
+import type { GroupStatistics, StoredUsage } from "../commands/statistics.ts";
 import type { Settings } from "../config/settings.ts";
 import { VERSION } from "../config/version.ts";
 import { describeBallot } from "../paxos/ballot.ts";
@@ -22,7 +22,6 @@ import type { LockPlans } from "./locks/lock-plans.ts";
 import { lockPort } from "./locks/lock-plans.ts";
 import { fatalOnFailure } from "./planning-failure.ts";
 import type { Server } from "./server.ts";
-import type { TenantRates } from "./tenants/tenant-rates.ts";
 import { Tenants } from "./tenants/tenants.ts";
 import { slotsPort } from "./slots-port.ts";
 
@@ -43,7 +42,6 @@ export interface ServerPortOptions {
   readonly locks: LockPlans;
   readonly routes: ServerPort["routes"];
   readonly historyQueries: ServerPort["historyQueries"];
-  readonly tenantRates: TenantRates;
   /** The actual client port, which differs from the option with `--port 0`. */
   readonly port: number;
 }
@@ -214,7 +212,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     historyQueries: options.historyQueries,
     tenants: new Tenants(node.catalog, {
       events: node.events,
-      rates: options.tenantRates,
+      traffic: server.traffic,
       held: (db) => storedUsage(node, db),
     }),
     config: () => settings.parameters({ port, maxMemory: node.stateBytesMax }),
@@ -247,7 +245,7 @@ function keyspaceOf(summary: GroupSummary): GroupStatistics["keyspace"] {
 }
 
 /** Adds up a database's keys, waiters and bytes over all groups. */
-function storedUsage(node: NodeCore, db: number): Omit<TenantUsage, "rate"> {
+function storedUsage(node: NodeCore, db: number): StoredUsage {
   const held = { locks: 0, waiters: 0, bytes: 0, leased: 0, averageLeftMs: 0 };
   for (const { summary } of node.groups) {
     const { keys, withDeadline, averageTtlMs, bytes, waiters } = summary.counts(db);

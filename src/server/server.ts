@@ -42,8 +42,6 @@ import { ClientSession } from "./session.ts";
 import { SlowLog } from "./slow-log.ts";
 import { StaleInput } from "./stale-input.ts";
 import { Counters } from "./statistics.ts";
-import type { GateHost } from "./tenants/tenant-gate.ts";
-import { TenantTime } from "./tenants/tenant-time.ts";
 import { TenantTraffic } from "./tenants/tenant-traffic.ts";
 import { Tracking } from "./tracking.ts";
 import type { UserWatch } from "./user-watch.ts";
@@ -71,7 +69,7 @@ export class Server {
   readonly slowLog: SlowLog;
   readonly pause: ClientPause;
   readonly intake: Intake;
-  readonly tenantTime: TenantTime;
+  readonly traffic: TenantTraffic;
   readonly pubsub = new PubSub();
   readonly masterNames = new MasterNames();
   readonly tracking = new Tracking((id) => this.#connections.get(id));
@@ -104,7 +102,6 @@ export class Server {
   isUnready = (): boolean => false;
   /** Null until the node serves. Until then, only the default user is known. */
   #users: UserWatch | null = null;
-  #tenants: TenantTraffic | null = null;
   #nextId = 1;
   #flushScheduled = false;
   #stopping = false;
@@ -128,8 +125,6 @@ export class Server {
     readonly tickMs: Millis;
     /** The memory of the container or machine. @default unlimited */
     readonly memoryBytes?: number;
-    /** Returns the CPU time of the process. @default the monotonic clock */
-    readonly cpuMs?: () => Millis;
   }) {
     const { memoryBytes = Infinity } = options;
     const heldBytesMax = Math.min(CLIENTS_HELD_INPUT_BYTES_MAX, memoryBytes / HELD_INPUT_PARTS);
@@ -138,9 +133,8 @@ export class Server {
     this.#clock = options.clock;
     this.#scheduler = options.scheduler;
     this.#settings = options.settings;
-    this.tenantTime = new TenantTime(options);
-    this.pubsub.meter = this.tenantTime;
-    this.tracking.meter = this.tenantTime;
+    this.traffic = new TenantTraffic({ ...options, detectPause: () => this.#staleInput.look() });
+    this.pubsub.meter = this.traffic;
     this.pause = new ClientPause(options.clock, options.scheduler);
     this.intake = new Intake(options, options.settings.configuration.requestTimeoutMs);
     const { slowlogMicroseconds, slowlogEntriesMax } = options.settings.values;
@@ -167,11 +161,7 @@ export class Server {
       outputLimits: (subscribed) => (subscribed ? this.#subscriberLimits : this.#settings.values),
       tlsError: (error) => this.tlsError(error),
       needsPassword: () => needsLogin({ authenticated: false }, this.#directory),
-      dispatch: (args, connection) => {
-        connection.session.admission = "unchecked";
-        if (this.#tenants?.limits(connection) === true) this.#tenants.submit(args, connection);
-        else this.#run(args, connection);
-      },
+      dispatch: (args, connection) => this.#run(args, connection),
       inputHeld: (bytes) => {
         this.#heldBytes += bytes;
         if (bytes > 0 && this.#heldBytes > heldBytesMax) this.#cutOffLargest("heldBytes");
@@ -187,14 +177,12 @@ export class Server {
           "bytes buffered for it";
         this.#warn(`${text}; see --output-buffer-limit`, connection.session.address);
       },
-      inputCame: (connection, bytes) => {
-        if (this.#tenants?.limits(connection) === true) this.#tenants.inputCame(connection, bytes);
-        this.#staleInput.look();
-      },
+      inputCame: () => this.#staleInput.look(),
       inputEnded: (connection) => {
         this.#evacuation?.clientLeft(connection);
         // A client that has given up may have continued on another node, so its delayed commands must not run.
-        if ((this.#tenants?.waitedMs(connection) ?? 0) > patienceMs) connection.end();
+        const waitedMs = this.traffic.waitedMs(connection);
+        if (waitedMs !== null && (waitedMs > patienceMs || connection.hasLeft)) connection.end();
         this.pause.clientLeft(connection);
         this.#staleInput.ended(connection.input);
       },
@@ -315,17 +303,6 @@ export class Server {
     return this.#quota.logIn(id, db, this.#settings.values.maxClients);
   }
 
-  /** From now on, slows down the tenants that cause more work than their RATE allows. */
-  paceTenants(port: GateHost["port"]): void {
-    this.#tenants = new TenantTraffic({
-      clock: this.#clock,
-      scheduler: this.#scheduler,
-      time: this.tenantTime,
-      port,
-      dispatch: (args, connection) => this.#run(args, connection),
-    });
-  }
-
   connections(): Iterable<Connection> {
     return this.#connections.values();
   }
@@ -350,9 +327,7 @@ export class Server {
     const count = dirty.length;
     for (let index = 0; index < count; index += 1) {
       const connection = dirty[index];
-      if (connection?.hasPushes !== true || this.#tenants?.limits(connection) !== true)
-        connection?.flush();
-      else this.#tenants.flush(connection);
+      if (connection !== undefined) this.traffic.flush(connection);
     }
     if (dirty.length === count) dirty.length = 0;
     else dirty.splice(0, count);
@@ -575,6 +550,7 @@ export class Server {
   }
 
   #sweep(now: number): void {
+    this.traffic.sweep(now);
     const limitMs = this.#settings.values.idleTimeoutSeconds * 1000;
     const isUnready = this.isUnready();
     for (const connection of this.#connections.values()) {
@@ -583,7 +559,7 @@ export class Server {
         connection.kill();
         continue;
       }
-      if (this.pause.has(connection) || (this.#tenants?.waitedMs(connection) ?? 0) > 0) continue;
+      if (this.pause.has(connection) || this.traffic.waitedMs(connection) !== null) continue;
       const idleMs = now - connection.session.lastCommandAtMs;
       // As in Redis, subscribers are exempt from the idle timeout.
       if (limitMs > 0 && idleMs > limitMs && connection.isIdle && !connection.isSubscribed) {

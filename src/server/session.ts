@@ -2,7 +2,6 @@
 import type { ClientIdentity } from "../base/client-identity.ts";
 import { encodeClient } from "../base/client-identity.ts";
 import type {
-  Admission,
   ListenerKind,
   Session,
   SessionAccess,
@@ -26,7 +25,6 @@ export class ClientSession implements Session {
   /** True for an administrator who has switched to a tenant's database. */
   readonly isVisitor: boolean;
   rated: Session["rated"] = "each";
-  admission: Admission = "unchecked";
   name = "";
   libraryName = "";
   libraryVersion = "";

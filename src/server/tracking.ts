@@ -18,7 +18,6 @@ import { isSubscriber } from "../commands/redis/pubsub.ts";
 import type { TrackingOptions } from "../commands/session.ts";
 import type { TrackingStatistics } from "../commands/statistics.ts";
 import type { EventFilter, EventSource, Witnesses } from "../group/subscriptions.ts";
-import { UNMETERED } from "../group/tenant-meter.ts";
 import type { EventOf } from "../machine/events.ts";
 import { bareName, nameIn, ownerOf, tenantOf } from "../machine/namespace.ts";
 import { Frame } from "./subscriber.ts";
@@ -66,7 +65,6 @@ class Section {
 }
 
 export class Tracking implements TrackingTable {
-  meter = UNMETERED;
   moves = 0;
   readonly #clientWith: (id: number) => TrackingClient | undefined;
   readonly #itemsMax: number;
@@ -245,10 +243,8 @@ export class Tracking implements TrackingTable {
     }
     // Unlike a message, an invalidation cannot wait for a later slice, because the client would use an outdated value.
     for (const [db, own] of byTenant) {
-      const mark = this.meter.start();
       if (!this.#applyKeyEvents(own, witnesses)) this.#invalidateSection(nameIn(db, ""));
       this.sendPending();
-      this.meter.stop(db, mark);
     }
   }
 

@@ -43,7 +43,7 @@ async function changesHoldAtOnce(cluster: PaxlockCluster, id: number): Promise<v
   assert.is(await admin.call("ACL", "SETUSER", tenant, ...rules), "OK");
   const member = await logIn(cluster, id, tenant);
   assert.is(await admin.call("TENANT", "SET", tenant, "RATE", 1), "OK");
-  const burst = await member.pipeline(Array.from({ length: 100 }, () => ["PING"]));
+  const burst = await member.pipeline(Array.from({ length: 100 }, () => ["DBSIZE"]));
   assert.match(textOf(burst.at(-1) ?? null), /^QUOTA/);
 
   // As in Redis, a user that deletes itself gets the reply before its connection is closed.

@@ -291,20 +291,6 @@ suite("commands/tenant work", (test) => {
     assert.match(cluster.text(script, loud), "exceeded the memory it may ask for at the RATE");
   });
 
-  test("the node charges a tenant for large arguments, large replies of its own, and listings", () => {
-    const cluster = new Cluster();
-    const loud = cluster.tenant("loud", "RATE 500");
-    const costOf = (command: string | string[]): number => {
-      cluster.charged = 0;
-      cluster.run(command, loud);
-      return cluster.charged;
-    };
-    for (let n = 0; n < 40; n += 1) assert.is(costOf(`SET lock-${n} me NX PX 1000`), 0);
-    assert.is(costOf("LOCK.LIST"), 10);
-    assert.is(costOf(["SET", "large", MEGABYTE]), 244);
-    assert.ok(costOf("COMMAND DOCS") > 10);
-  });
-
   test("below the feature level, tenants are not charged for the work of their requests", () => {
     const cluster = new Cluster({ level: FEATURES.tenantWork - 1 });
     const loud = cluster.tenant("loud", "RATE 500");

@@ -24,8 +24,6 @@ const ASKER = { session: "a session", node: 1, boot: 1, request: 1, address: "so
 /** A single group, and a node that plans commands using the group's state. */
 export class Cluster extends Rig {
   readonly server: ServerPort;
-  /** Requests that the node has charged to tenants beyond one per command. */
-  charged = 0;
   #disk = new Disk();
 
   constructor(options: ConstructorParameters<typeof Rig>[0] = {}) {
@@ -38,10 +36,9 @@ export class Cluster extends Rig {
       sha1: sha1Hex,
       tenants: {
         ...fakeServer().tenants,
-        charge: (_db, requests) => (this.charged += requests),
         usage: (db) => {
           const { keys: locks, waiters, bytes } = this.machine.inspect.counts(db);
-          return { rate: 0, locks, waiters, bytes, leased: 0, averageLeftMs: 0 };
+          return { ...fakeServer().tenants.usage(db), locks, waiters, bytes };
         },
       },
     });

@@ -91,6 +91,7 @@ class Stage {
       nxWaits: { sinkOfWrite: (_operation: unknown, _connection: unknown, sink: unknown) => sink },
       port: fakeServer(),
       counters: this.server.counters,
+      traffic: this.server.traffic,
       warn,
     } as unknown as ConstructorParameters<typeof Dispatcher>[0]);
     this.server.serve(1, dispatcher.dispatch.bind(dispatcher), () => isAlone);

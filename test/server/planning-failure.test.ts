@@ -22,6 +22,7 @@ function dispatch(lines: readonly string[], changes: Partial<ServerPort>): strin
     },
     port: fakeServer(changes),
     counters: new Counters(),
+    traffic: { admit: () => null },
     warn: (text: string) => events.push(text),
   } as unknown as ConstructorParameters<typeof Dispatcher>[0]);
   const connection = {

@@ -1,17 +1,19 @@
 /** A tenant's rate limit is shared among the nodes. The test controls the clock and the links. */
 // runner: slow
-import * as fc from "fast-check";
 import * as assert from "uvu/assert";
 import { Prng } from "../../src/base/prng.ts";
-import { shareOf, TenantRates } from "../../src/server/tenants/tenant-rates.ts";
+import { RATE_DELAY_MS_MAX, TenantRates } from "../../src/server/tenants/tenant-rates.ts";
 import { suite } from "../support/suite.ts";
 
 const DB = 34;
 const STEP_MS = 1;
+const NO_PEERS = { reports: () => [], tell: () => undefined };
 
 /** Nodes that receive each other's reports with a delay, and may pause occasionally. */
 class Nodes {
   nowMs = 0;
+  /** The accepted requests by node. */
+  readonly taken: number[] = [];
   readonly #random = new Prng("tenant rates");
   readonly #delayMs: number;
   readonly #stopsMs: number;
@@ -27,9 +29,8 @@ class Nodes {
     this.#stopsMs = stopsMs;
     this.#wakesMs = Array.from({ length: count }, () => 0);
     this.#said = Array.from({ length: count }, () => ({ text: "", atMs: 0 }));
-    const clock = { monotonicMs: () => this.nowMs };
     for (let self = 0; self < count; self += 1) {
-      const node = new TenantRates(clock, {
+      const node = new TenantRates({
         reports: () =>
           this.#said
             .filter((_, other) => other !== self)
@@ -41,7 +42,7 @@ class Nodes {
   }
 
   #tell(from: number): void {
-    const report = this.#nodes[from]?.report() ?? "";
+    const report = this.#nodes[from]?.report(this.nowMs).join(" ") ?? "";
     this.#underWay.push({ atMs: this.nowMs + this.#delayMs, from, report });
   }
 
@@ -59,7 +60,9 @@ class Nodes {
         owed[index] = (owed[index] ?? 0) + (rate * STEP_MS) / 1000;
         if (!this.#isAwake(index)) continue;
         for (; (owed[index] ?? 0) >= 1; owed[index] = (owed[index] ?? 0) - 1) {
-          if (this.#nodes[index]?.request(DB, limit) === 0) taken += 1;
+          if (this.#nodes[index]?.request(DB, limit, "refuse", this.nowMs) !== 0) continue;
+          taken += 1;
+          this.taken[index] = (this.taken[index] ?? 0) + 1;
         }
       }
     }
@@ -70,7 +73,7 @@ class Nodes {
   request(node: number, limit: number, count: number): number {
     let taken = 0;
     for (let sent = 0; sent < count; sent += 1) {
-      if (this.#nodes[node]?.request(DB, limit) === 0) taken += 1;
+      if (this.#nodes[node]?.request(DB, limit, "refuse", this.nowMs) === 0) taken += 1;
     }
     return taken;
   }
@@ -83,7 +86,7 @@ class Nodes {
   }
 
   demand(node: number): number {
-    return this.#nodes[node]?.demand(DB) ?? 0;
+    return this.#nodes[node]?.demand(DB, this.nowMs) ?? 0;
   }
 }
 
@@ -96,7 +99,7 @@ suite("server/tenant-rates", (test) => {
     for (const limit of [50, 1000]) {
       const nodes = new Nodes(3);
       const rates = [3, 3, 4].map((part) => part * limit);
-      assertWithin(nodes.run(10_000, limit, rates), 10 * limit);
+      assertWithin(nodes.run(10_000, limit, rates), 11 * limit);
       assertWithin(nodes.run(10_000, limit, rates), 10 * limit);
     }
   });
@@ -109,22 +112,24 @@ suite("server/tenant-rates", (test) => {
       ]) {
         const nodes = new Nodes(3, trouble);
         const rates = parts.map((part) => part * 200);
+        nodes.run(5_000, 200, rates);
         for (let run = 0; run < 3; run += 1) assertWithin(nodes.run(10_000, 200, rates), 2_000);
       }
     }
   });
 
-  test("one busy node can use the whole rate, and a newly busy node gets its share immediately", () => {
+  test("one busy node can use the whole rate, and a newly busy node is not starved", () => {
     const nodes = new Nodes(3);
-    assertWithin(nodes.run(10_000, 1000, [5000, 0, 0]), 10_000);
+    assertWithin(nodes.run(10_000, 1000, [5000, 0, 0]), 11_000);
     assertWithin(nodes.run(10_000, 1000, [5000, 5000, 0]), 10_000);
+    assert.ok((nodes.taken[1] ?? 0) > 2_000, String(nodes.taken));
     assertWithin(nodes.run(10_000, 1000, [0, 0, 5000]), 10_000);
   });
 
-  test("traffic below the limit is almost never rejected, even if most of it is on one node", () => {
+  test("traffic below the limit is never rejected, even if most of it is on one node", () => {
     const nodes = new Nodes(3);
     const taken = nodes.run(10_000, 1000, [800, 50, 50]);
-    assert.ok(taken >= 9000 - 9, `${taken} of 9000 were taken`);
+    assert.ok(taken >= 9000 - 3, `${taken} of 9000 were taken`);
   });
 
   test("every node knows the cluster-wide request rate", () => {
@@ -133,11 +138,11 @@ suite("server/tenant-rates", (test) => {
     assertWithin(nodes.demand(2), 300);
   });
 
-  test("a short burst from an otherwise idle tenant is admitted", () => {
+  test("an idle tenant may send one second's requests at once, and no more", () => {
     for (const limit of [10, 20, 50, 200]) {
       const nodes = new Nodes(3);
       for (let time = 0; time < 5; time += 1) {
-        assert.is(nodes.request(1, limit, 8), 8, `a limit of ${limit}, time ${time}`);
+        assert.is(nodes.request(1, limit, 2 * limit), limit, `a limit of ${limit}, time ${time}`);
         nodes.run(3_000, limit, [0, 0, 0]);
       }
     }
@@ -154,41 +159,26 @@ suite("server/tenant-rates", (test) => {
   });
 
   test("a rejection includes the delay after which a retry succeeds", () => {
-    const clock = { nowMs: 0, monotonicMs: () => clock.nowMs };
-    const rates = new TenantRates(clock, { reports: () => [], tell: () => undefined });
-    for (let request = 0; request < 10; request += 1) assert.is(rates.request(DB, 10), 0);
-    const waitMs = rates.request(DB, 10);
-    // The debt from a burst is repaid at half the rate limit.
-    assert.ok(waitMs > 0 && waitMs <= 200, `${waitMs} ms`);
-    clock.nowMs += waitMs;
-    assert.is(rates.request(DB, 10), 0);
-  });
-
-  test("the nodes' shares add up to the limit for any demand", () => {
-    const demands = fc.array(fc.double({ min: 0, max: 1e6, noNaN: true }), {
-      minLength: 1,
-      maxLength: 9,
-    });
-    fc.assert(
-      fc.property(demands, fc.integer({ min: 1, max: 1e6 }), (asked, limit) => {
-        const shares = asked.map((own, index) => {
-          const others = asked.filter((_, other) => other !== index);
-          return shareOf(limit, own, others);
-        });
-        const sum = shares.reduce((total, share) => total + share, 0);
-        assert.ok(Math.abs(sum - limit) < 1e-6 * limit, `${sum} of ${limit}`);
-        assert.ok(shares.every((share) => share > 0));
-      }),
+    const rates = new TenantRates(NO_PEERS);
+    for (let request = 0; request < 10; request += 1) rates.request(DB, 10, "refuse", 0);
+    assert.equal(
+      [0, 99, 101].map((nowMs) => rates.request(DB, 10, "refuse", nowMs) > 0),
+      [true, true, false],
     );
+    assert.is(rates.request(DB, 10, "refuse", 101), 99);
   });
 
-  test("a large request is admitted, and the next one waits until the rate has paid for it", () => {
-    let nowMs = 0;
-    const peers = { reports: () => [], tell: () => undefined };
-    const rates = new TenantRates({ monotonicMs: () => nowMs }, peers);
-    assert.is(rates.request(DB, 100), 0);
-    rates.charge(DB, 100, 300);
-    while (rates.request(DB, 100) > 0) nowMs += 10;
-    assert.ok(nowMs >= 2_500 && nowMs <= 4_500, `admitted after ${nowMs} ms`);
+  test("renewals always pass, and hold up other requests for about one second at most", () => {
+    const rates = new TenantRates(NO_PEERS);
+    for (let request = 0; request < 1_000; request += 1)
+      assert.is(rates.request(DB, 100, "admit", 0), 0);
+    assert.is(rates.request(DB, 100, "refuse", 0), 1_010);
+  });
+
+  test("delayed requests are spaced at the rate, up to the longest delay", () => {
+    const rates = new TenantRates(NO_PEERS);
+    const delaysMs = Array.from({ length: 12 }, () => rates.request(DB, 4, "delay", 0));
+    assert.equal(delaysMs.slice(0, 8), [0, 0, 0, 0, 250, 500, 750, 1_000]);
+    assert.is(delaysMs.at(-1), RATE_DELAY_MS_MAX);
   });
 });

@@ -1,4 +1,4 @@
-/** Virtual time for the tests of tenants' CPU accounts. It passes only when a test works or waits. */
+/** Virtual time for the tests of the fair queue. It passes only when a test works or waits. */
 export class VirtualNode {
   #nowMs = 0;
   #cpuMs = 0;

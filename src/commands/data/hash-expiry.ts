@@ -22,6 +22,7 @@ import {
   reading,
 } from "./content-commands.ts";
 import { FIELDS, PAIRS, persistError, put, remove } from "./hash.ts";
+import { isWord } from "../arguments.ts";
 import type { FieldTtl } from "./hash-expiry-arguments.ts";
 import { EXPIRE_FORMS, parseExpire, parseFields, parseGetOrSet } from "./hash-expiry-arguments.ts";
 import type { ExpiryOption } from "./set.ts";
@@ -199,6 +200,7 @@ const shape = {
   flags: ["write", "fast"],
   keySpecs: [keyAt(1, ["RW", "update"])],
   arguments: [KEY, counted(FIELDS)],
+  renews: () => true,
 } as const;
 
 export const hashExpirySpecs: readonly CommandSpec[] = [
@@ -219,6 +221,7 @@ export const hashExpirySpecs: readonly CommandSpec[] = [
     ...shape,
     name,
     flags: ["readonly", "fast"],
+    renews: () => false,
     keySpecs: [keyAt(1, ["RO", "access"])],
     tips: modeOf(form) === "after" ? ["nondeterministic_output"] : [],
     summary: `Returns ${describe(form)}`,
@@ -261,6 +264,7 @@ export const hashExpirySpecs: readonly CommandSpec[] = [
     summary: "Sets the values and the TTL of hash fields",
     since: "8.0.0",
     arguments: [KEY, conditions("FNX", "FXX"), expiration("KEEPTTL"), counted(PAIRS)],
+    renews: (args) => !args.slice(2, 5).some((word) => isWord(word, "fnx")),
     run: set,
   },
 ];

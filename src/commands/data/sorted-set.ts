@@ -344,6 +344,7 @@ export const sortedSetSpecs: readonly CommandSpec[] = [
     arity: -4,
     flags: ["write", "denyoom", "fast"],
     keySpecs: [keyAt(1, ["RW", "update"])],
+    renews: (args) => args.slice(2, 5).some((word) => isWord(word, "xx")),
     summary: "Gives members of a sorted set their scores; answers how many are new",
     since: "1.2.0",
     history: [

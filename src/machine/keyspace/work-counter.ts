@@ -57,6 +57,8 @@ export class WorkCounter implements MatchBudget {
   comparisonsLeft = Infinity;
   /** True if the total has exceeded its limit. Work may have been skipped, so the result must not be used. */
   isOverTotal = false;
+  /** The total of the last script or transaction, up to its limit. */
+  lastTotal = 0;
   /** The steps that remain of the total. Infinity outside scripts and transactions. */
   #totalLeft = Infinity;
   #steps = 0;
@@ -124,6 +126,7 @@ export class WorkCounter implements MatchBudget {
   }
 
   limitTotal(stepsMax: number): void {
+    if (this.#hasFuel) this.lastTotal = this.#totalMax - Math.max(0, this.#totalLeft);
     if (this.#hasFuel && this.#stepsMax !== Infinity) {
       // The tenant also pays for the commands of the operation that has just ended. Only a runaway reaches the limit.
       const used = Math.floor((this.#totalMax - this.#totalLeft) / INTERPRETER_STEPS);

@@ -1,105 +1,120 @@
 /**
- * The deliveries of one tenant, or of all clients without one. They run at once and in order until a slice of time is
- * used up. The rest waits for the next slice, so that no fan-out keeps the node from its heartbeats and other clients.
+ * Runs the deliveries to subscribers and watchers, at once and in order until a slice of time is used up. The rest waits
+ * in a {@link FairQueue} for the next iteration of the event loop, so that no fan-out keeps the node from other work.
  */
+import { isWithinShare } from "../../base/fair-share.ts";
 import type { Millis } from "../../base/ids.ts";
-import { DELIVERY_WAIT_MS_MAX } from "../../base/limits.ts";
+import { DELIVERY_BYTES_MAX, DELIVERY_WAIT_MS_MAX, SLICE_MS } from "../../base/limits.ts";
+import type { Clock, Scheduler } from "../../base/ports.ts";
 import type { Delivery } from "../../group/tenant-meter.ts";
-import type { Stopwatch } from "./stopwatch.ts";
+import { FairQueue } from "./fair-queue.ts";
+import type { Flows } from "./flows.ts";
 
-export interface DeliveryHost {
-  readonly stopwatch: Stopwatch;
-  sliceMs(): Millis;
-  nowMs(): Millis;
-  charge(ms: Millis): void;
-  /** Calls `start` when the next slice is due. */
-  scheduleSlice(start: () => void): void;
-  /** True if the queue may keep its {@link DeliveryQueue.bytes}. */
-  hasRoom(): boolean;
-  /** Adjusts the total size of all queues. `bytes` may be negative. */
-  held(bytes: number): void;
+/** The slice while several flows are active. A request needs several iterations of the event loop. */
+export const SHARED_SLICE_MS: Millis = 2;
+
+/** If the deliveries of a flow that is alone pile up, longer slices leave less time for its commands. */
+const CATCH_UP_BYTES = DELIVERY_BYTES_MAX / 8;
+const CATCH_UP_SLICE_MS: Millis = 4 * SLICE_MS;
+
+/** Deliveries that run in order. */
+interface Stream {
+  /** The tenant's database, or 0 for all clients without a tenant. */
+  readonly db: number;
+  bytes: number;
 }
 
 interface Waiting {
+  readonly stream: Stream;
   readonly delivery: Delivery;
   readonly sinceMs: Millis;
-  next: Waiting | null;
 }
 
 export class DeliveryQueue {
-  bytes = 0;
-  readonly #host: DeliveryHost;
-  #head: Waiting | null = null;
-  #tail: Waiting | null = null;
+  readonly #clock: Pick<Clock, "monotonicMs">;
+  readonly #scheduler: Pick<Scheduler, "defer">;
+  readonly #flows: Pick<Flows, "isShared" | "get">;
+  readonly #queue = new FairQueue<Stream, Waiting>();
+  /** By database. Socket writes do not wait for a backlog of messages, because they also carry replies. */
+  readonly #streams = { messages: new Map<number, Stream>(), writes: new Map<number, Stream>() };
+  #bytes = 0;
   #usedMs = 0;
   #isRunning = false;
   #isScheduled = false;
 
-  constructor(host: DeliveryHost) {
-    this.#host = host;
+  constructor(
+    ports: {
+      readonly clock: Pick<Clock, "monotonicMs">;
+      readonly scheduler: Pick<Scheduler, "defer">;
+    },
+    flows: Pick<Flows, "isShared" | "get">,
+  ) {
+    this.#clock = ports.clock;
+    this.#scheduler = ports.scheduler;
+    this.#flows = flows;
   }
 
-  /** How long the oldest delivery has waited. */
-  get lagMs(): Millis {
-    return this.#head === null ? 0 : this.#host.nowMs() - this.#head.sinceMs;
-  }
-
-  add(delivery: Delivery): void {
-    const waiting = { delivery, sinceMs: this.#host.nowMs(), next: null };
-    if (this.#tail === null) this.#head = waiting;
-    else this.#tail.next = waiting;
-    this.#tail = waiting;
-    this.#count(delivery.bytes);
+  add(db: number, kind: "messages" | "writes", delivery: Delivery): void {
+    const streams = this.#streams[kind];
+    const stream = streams.get(db) ?? { db, bytes: 0 };
+    streams.set(db, stream);
+    this.#queue.push(stream, { stream, delivery, sinceMs: this.#clock.monotonicMs() });
+    stream.bytes += delivery.bytes;
+    this.#bytes += delivery.bytes;
     // A delivery can resume a connection, whose commands add further deliveries.
-    if (!this.#isRunning) this.#run();
+    if (!this.#isRunning) this.#run(stream);
   }
 
-  #run(): void {
-    const host = this.#host;
+  get #sliceMs(): Millis {
+    if (this.#flows.isShared) return SHARED_SLICE_MS;
+    return this.#bytes > CATCH_UP_BYTES ? CATCH_UP_SLICE_MS : SLICE_MS;
+  }
+
+  /** `grown` is the stream that has just got a delivery. */
+  #run(grown?: Stream): void {
     this.#isRunning = true;
-    const leftMs = host.sliceMs() - this.#usedMs;
-    if (leftMs > 0) {
-      const mark = host.stopwatch.mark();
-      const end = mark + leftMs;
-      for (let head = this.#head; head !== null; head = this.#head) {
-        if (head.delivery.step()) this.#remove(head);
-        if (this.#head !== null && host.stopwatch.mark() >= end) break;
-      }
-      const elapsedMs = host.stopwatch.stop(mark);
-      this.#usedMs += elapsedMs;
-      host.charge(elapsedMs);
+    let nowMs = this.#clock.monotonicMs();
+    while (this.#usedMs < this.#sliceMs) {
+      const waiting = this.#queue.next();
+      if (waiting === undefined) break;
+      const { stream, delivery } = waiting;
+      const isFinished = delivery.step();
+      const tookMs = this.#clock.monotonicMs() - nowMs;
+      nowMs += tookMs;
+      this.#usedMs += tookMs;
+      this.#queue.charge(stream, tookMs);
+      if (stream.db !== 0) this.#flows.get(stream.db).workMs += tookMs;
+      if (isFinished) this.#remove(waiting);
     }
-    if (this.#head !== null && (!host.hasRoom() || this.lagMs > DELIVERY_WAIT_MS_MAX))
-      this.#abandonAll();
+    for (const stream of grown === undefined ? this.#streams.messages.values() : [grown])
+      this.#abandonIfOverLimit(stream, nowMs);
     this.#isRunning = false;
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    host.scheduleSlice(this.#startSlice);
+    this.#scheduler.defer(this.#startSlice);
   }
 
   readonly #startSlice = (): void => {
     this.#isScheduled = false;
     this.#usedMs = 0;
-    if (this.#head !== null) this.#run();
+    if (!this.#queue.isEmpty) this.#run();
   };
 
-  #abandonAll(): void {
-    const last = this.#tail;
-    for (let head = this.#head; head !== null; head = head === last ? null : this.#head) {
-      this.#remove(head);
-      head.delivery.abandon();
+  #abandonIfOverLimit(stream: Stream, nowMs: Millis): void {
+    const lagMs = nowMs - (this.#queue.first(stream)?.sinceMs ?? nowMs);
+    const hasRoom = isWithinShare(stream.bytes, DELIVERY_BYTES_MAX - this.#bytes);
+    if (hasRoom && lagMs <= DELIVERY_WAIT_MS_MAX) return;
+    const abandoned: Delivery[] = [];
+    for (let first = this.#queue.first(stream); first; first = this.#queue.first(stream)) {
+      this.#remove(first);
+      abandoned.push(first.delivery);
     }
+    for (const delivery of abandoned) delivery.abandon();
   }
 
-  #remove(head: Waiting): void {
-    this.#head = head.next;
-    if (head.next === null) this.#tail = null;
-    head.next = null;
-    this.#count(-head.delivery.bytes);
-  }
-
-  #count(bytes: number): void {
-    this.bytes += bytes;
-    this.#host.held(bytes);
+  #remove({ stream, delivery }: Waiting): void {
+    this.#queue.shift(stream);
+    stream.bytes -= delivery.bytes;
+    this.#bytes -= delivery.bytes;
   }
 }

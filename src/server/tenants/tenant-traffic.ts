@@ -1,73 +1,220 @@
-/** Passes the input and output of tenants' connections through the pacer, the gates and the accounts of CPU time. */
+/** Passes the commands of this node's clients through their tenant's RATE and the fair queue, and runs their deliveries. */
 import type { Millis } from "../../base/ids.ts";
-import { TENANT_FREE_CPU_MS, TENANT_REQUEST_BYTES } from "../../base/limits.ts";
-import { isTenantDatabase } from "../../machine/namespace.ts";
+import type { Clock, Scheduler } from "../../base/ports.ts";
+import type { ErrorReply } from "../../base/reply.ts";
+import { tenantAboveRate } from "../../commands/error-replies.ts";
+import type { Plan } from "../../commands/plan.ts";
+import type { ServerPort } from "../../commands/server-port.ts";
+import type { FlowLoad } from "../../commands/statistics.ts";
+import type { Delivery, TenantMeter } from "../../group/tenant-meter.ts";
+import { workKind } from "../../group/tenant-meter.ts";
+import { tenantOf } from "../../machine/namespace.ts";
 import type { Connection } from "../connection.ts";
-import { PushWriter } from "./push-writer.ts";
-import type { GateHost } from "./tenant-gate.ts";
-import { TenantGate } from "./tenant-gate.ts";
-import { TenantPacer } from "./tenant-pacer.ts";
-import type { TenantTime } from "./tenant-time.ts";
+import type { Command } from "./command-queue.ts";
+import { CommandQueue } from "./command-queue.ts";
+import { DeliveryQueue } from "./delivery-queue.ts";
+import type { Flow } from "./flows.ts";
+import { Flows } from "./flows.ts";
+import { MeasuredWork } from "./measured-work.ts";
+import { excessOf } from "./rate-excess.ts";
+import type { Peers } from "./tenant-rates.ts";
+import { TenantRates } from "./tenant-rates.ts";
 
-export class TenantTraffic {
-  readonly #host: GateHost;
-  readonly #time: TenantTime;
-  readonly #gates = new Map<number, TenantGate>();
-  readonly #writers = new Map<number, PushWriter>();
+/** How often the reports of the peers are read while commands arrive. */
+const READ_MS: Millis = 20;
 
-  constructor(parts: Omit<GateHost, "pacer" | "random"> & { readonly time: TenantTime }) {
-    const { clock, scheduler, port, time } = parts;
-    time.rateOf = (db) => port.tenants.rate(db);
-    this.#time = time;
-    this.#host = {
-      ...parts,
-      random: Math.random,
-      pacer: new TenantPacer(clock, scheduler, time.rateOf),
-      dispatch: (args, connection) => {
-        const { db } = connection.session;
-        const commandBytes = args.reduce((sum, { length }) => sum + length, 0);
-        const mark = time.start();
-        parts.dispatch(args, connection);
-        time.stop(db, mark, TENANT_FREE_CPU_MS);
-        if (commandBytes > TENANT_REQUEST_BYTES) time.chargeBytes(db, commandBytes);
-      },
+/** An older report is ignored, because its node has probably failed. */
+const REPORT_AGE_MS_MAX: Millis = 5_000;
+
+/** Administration and service discovery never wait. */
+const UNQUEUED: ReadonlySet<Plan["kind"]> = new Set([
+  ...(["paxos", "nodes", "shutdown", "close", "silent"] as const),
+]);
+
+interface Ports {
+  readonly clock: Pick<Clock, "monotonicMs">;
+  readonly scheduler: Pick<Scheduler, "after" | "defer">;
+  /** Delays the input of all connections if the process has just been paused; see `StaleInput`. */
+  readonly detectPause: () => void;
+}
+
+export class TenantTraffic implements TenantMeter {
+  peers: Peers = { reports: () => [], tell: () => undefined };
+  /** Null until the node serves. */
+  port: Pick<ServerPort, "tenants" | "script"> | null = null;
+  readonly flows = new Flows();
+  readonly rates = new TenantRates({
+    reports: () => this.peers.reports(),
+    tell: () => this.#tellSoon(),
+  });
+  readonly #ports: Ports;
+  readonly #measured = new MeasuredWork();
+  readonly #commands: CommandQueue;
+  readonly #deliveries: DeliveryQueue;
+  /** The connections with a delayed command, and since when. */
+  readonly #delayedSinceMs = new WeakMap<Connection, Millis>();
+  #readAtMs = -Infinity;
+  #readText = "";
+  #isTelling = false;
+
+  constructor(ports: Ports) {
+    this.#ports = ports;
+    this.#commands = new CommandQueue(ports, this.flows, this.#measured);
+    this.#deliveries = new DeliveryQueue(ports, this.flows);
+  }
+
+  /**
+   * Returns null if the connection's current command may start now, or the error with which RATE refuses it. Otherwise
+   * the caller must pass a function that starts the command to the returned function.
+   */
+  admit(plan: Plan, connection: Connection): ErrorReply | ((start: () => void) => void) | null {
+    const { session, commandAtMs: nowMs } = connection;
+    const db = tenantOf(session.db);
+    if ((db === 0 && !session.usesData) || UNQUEUED.has(plan.kind)) return null;
+    if (nowMs - this.#readAtMs >= READ_MS) this.#readReports(nowMs, false);
+    const flow = this.flows.get(db === 0 || session.isVisitor ? session.user : db);
+    if (plan.kind !== "reply" && this.flows.activate(flow, nowMs)) this.#tellSoon();
+    const limit = db === 0 || session.rated === "none" ? null : this.port?.tenants.rate(db);
+    let delayMs = 0;
+    let refusal: ErrorReply | null = null;
+    if (limit) {
+      if (session.rated === "next") session.rated = "none";
+      const excess = excessOf(plan, session);
+      const waitMs = this.rates.request(db, limit.rate, excess, nowMs);
+      if (excess !== "refuse") delayMs = waitMs;
+      else if (waitMs > 0) refusal = tenantAboveRate(limit.name, limit.rate, waitMs);
+    }
+    const isExec = plan.kind !== "reply" && session.lastCommand === "exec";
+    const kind = refusal !== null ? "reply" : isExec ? "transaction" : this.#kindOf(plan, flow);
+    const isScript = refusal === null && (isExec || plan.kind === "script");
+    const command = { flow, db, kind, isScript, bytes: connection.input.commandBytes };
+    if (delayMs === 0 && this.#tryStart(command, connection, nowMs)) return refusal;
+    return this.#delayer(command, connection, { delayMs, refusal });
+  }
+
+  /** Returns how long the connection's current command has been delayed, or null if it is not delayed. */
+  waitedMs(connection: Connection): Millis | null {
+    const sinceMs = this.#delayedSinceMs.get(connection);
+    return sinceMs === undefined ? null : this.#ports.clock.monotonicMs() - sinceMs;
+  }
+
+  /** Writes a connection's output. One message can cause thousands of writes, so those of subscribers take turns. */
+  flush(connection: Connection): void {
+    if (!connection.hasPushes || !this.flows.isShared) {
+      connection.flush();
+      return;
+    }
+    const step = (): boolean => {
+      connection.flush();
+      return true;
+    };
+    const db = tenantOf(connection.session.db);
+    this.#deliveries.add(db, "writes", { step, abandon: step, bytes: 0 });
+  }
+
+  deliver(db: number, delivery: Delivery): void {
+    this.#deliveries.add(db, "messages", delivery);
+  }
+
+  measured(db: number, kind: string, steps: number, ms: Millis): void {
+    if (this.#measured.record(db, kind, steps, ms)) this.#tellSoon();
+  }
+
+  /** Returns a tenant's requests per second and its load, summed over all nodes. */
+  load(db: number): FlowLoad & { readonly rate: number } {
+    const nowMs = this.#ports.clock.monotonicMs();
+    this.#readReports(nowMs, false);
+    return { rate: this.rates.demand(db, nowMs), ...this.flows.load(db) };
+  }
+
+  /** Call this once per second. */
+  sweep(nowMs: Millis): void {
+    this.flows.sample(nowMs);
+    this.#measured.forgetOld();
+    this.#readReports(nowMs, true);
+  }
+
+  /** The text of this node's report to its peers. */
+  report(): string {
+    const nowMs = this.#ports.clock.monotonicMs();
+    const words = [this.rates.report(nowMs), this.flows.report(nowMs), this.#measured.report()];
+    return words.flat().join(" ");
+  }
+
+  #tryStart(command: Command, connection: Connection, nowMs: Millis): boolean {
+    const started = this.#commands.tryStart(command, nowMs);
+    if (typeof started !== "string") connection.started = started;
+    return started !== "wait";
+  }
+
+  /** EVALSHA of an unknown script fails at once, which says nothing about the script's work. */
+  #kindOf(plan: Plan, { estimates }: Flow): string {
+    if (plan.kind !== "script") return "operation" in plan ? workKind(plan.operation) : plan.kind;
+    const { sha, body } = plan;
+    return body !== null || estimates.has(sha) || this.port?.script(sha) !== null
+      ? sha
+      : "noscript";
+  }
+
+  #delayer(
+    command: Command,
+    connection: Connection,
+    { delayMs, refusal }: { readonly delayMs: Millis; readonly refusal: ErrorReply | null },
+  ): (start: () => void) => void {
+    return (start) => {
+      connection.input.holdBack(
+        refusal === null ? start : () => connection.reply(refusal, []),
+        false,
+      );
+      this.#delay(command, connection, delayMs);
     };
   }
 
-  /** True if the connection belongs to a tenant with a RATE. Only such connections may be passed to the other methods. */
-  limits({ session: { db, isVisitor } }: Connection): boolean {
-    return isTenantDatabase(db) && !isVisitor && this.#time.rateOf(db) !== Infinity;
-  }
-
-  inputCame({ session, input }: Connection, bytes: number): void {
-    // Small input may be a renewal, so it is throttled only once its command is known.
-    const throttled = bytes < TENANT_REQUEST_BYTES ? null : input;
-    this.#host.pacer.spend(session.db, throttled, bytes / TENANT_REQUEST_BYTES);
-  }
-
-  submit(args: readonly string[], connection: Connection): void {
-    const { db } = connection.session;
-    let gate = this.#gates.get(db);
-    if (gate === undefined) {
-      gate = new TenantGate(db, this.#host);
-      this.#gates.set(db, gate);
+  #delay(command: Command, connection: Connection, delayMs: Millis): void {
+    const { clock, scheduler, detectPause } = this.#ports;
+    const { input, lifecycle } = connection;
+    this.#delayedSinceMs.set(connection, clock.monotonicMs());
+    const enqueue = (): void =>
+      this.#commands.wait(command, {
+        isGone: () => lifecycle.isClosed || lifecycle.isEnding,
+        isReady: () => {
+          detectPause();
+          return !input.isReadFirst;
+        },
+        start: (started) => {
+          this.#delayedSinceMs.delete(connection);
+          connection.started = started;
+          input.release();
+        },
+      });
+    if (delayMs === 0) {
+      enqueue();
+      return;
     }
-    gate.submit(args, connection);
+    command.flow.queued += 1;
+    scheduler.after(Math.ceil(delayMs), () => {
+      command.flow.queued -= 1;
+      command.flow.waitedMs += delayMs;
+      enqueue();
+    });
   }
 
-  /** See {@link TenantGate.waitedMs}. Accepts any connection. */
-  waitedMs(connection: Connection): Millis {
-    return this.#gates.get(connection.session.db)?.waitedMs(connection) ?? 0;
+  #readReports(nowMs: Millis, isForced: boolean): void {
+    this.#readAtMs = nowMs;
+    const reports = this.peers.reports().filter(({ ageMs }) => ageMs < REPORT_AGE_MS_MAX);
+    const text = reports.map((report) => report.text).join(" ");
+    if (text === this.#readText && !isForced) return;
+    this.#readText = text;
+    this.flows.read(text, nowMs);
+    this.#measured.read(text);
   }
 
-  /** Writes output that contains push messages, now or in a later slice. */
-  flush(connection: Connection): void {
-    const { db } = connection.session;
-    let writer = this.#writers.get(db);
-    if (writer === undefined) {
-      writer = new PushWriter(db, this.#time, this.#host.scheduler);
-      this.#writers.set(db, writer);
-    }
-    writer.write(connection);
+  #tellSoon(): void {
+    if (this.#isTelling) return;
+    this.#isTelling = true;
+    this.#ports.scheduler.defer(() => {
+      this.#isTelling = false;
+      this.peers.tell();
+    });
   }
 }

@@ -1,13 +1,11 @@
-/** Implements `TenantPort`: enforces the tenants' rate limits on this node and reports their usage. */
-import type { ErrorReply } from "../../base/reply.ts";
-import { tenantAboveRate } from "../../commands/error-replies.ts";
+/** Implements `TenantPort`: the settings of the tenants, and their usage. */
 import type { TenantPort } from "../../commands/server-port.ts";
-import type { TenantUsage } from "../../commands/statistics.ts";
+import type { FlowStatistics, StoredUsage, TenantUsage } from "../../commands/statistics.ts";
 import type { Catalog } from "../../group/catalog.ts";
 import type { EventSource } from "../../group/subscriptions.ts";
 import type { TenantRecord } from "../../machine/tenants.ts";
 import { databaseOf } from "../../machine/tenants.ts";
-import type { TenantRates } from "./tenant-rates.ts";
+import type { TenantTraffic } from "./tenant-traffic.ts";
 
 type TenantSource = Pick<Catalog, "tenant" | "tenantNames">;
 
@@ -21,8 +19,8 @@ const NO_NX_WAIT = { waitMs: null, keys: null };
 
 export class Tenants implements TenantPort {
   readonly #source: TenantSource;
-  readonly #rates: TenantRates;
-  readonly #held: (db: number) => Omit<TenantUsage, "rate">;
+  readonly #traffic: Pick<TenantTraffic, "load" | "flows">;
+  readonly #held: (db: number) => StoredUsage;
   #isStale = true;
   readonly #limits = new Map<number, TenantSettings>();
 
@@ -31,32 +29,20 @@ export class Tenants implements TenantPort {
     source: TenantSource,
     parts: {
       readonly events: EventSource;
-      readonly rates: TenantRates;
-      readonly held: (db: number) => Omit<TenantUsage, "rate">;
+      readonly traffic: Pick<TenantTraffic, "load" | "flows">;
+      readonly held: (db: number) => StoredUsage;
     },
   ) {
     this.#source = source;
-    this.#rates = parts.rates;
+    this.#traffic = parts.traffic;
     this.#held = parts.held;
     parts.events.subscribe({ kinds: ["record", "gap"], group: 0, stage: "invalidate" }, () => {
       this.#isStale = true;
     });
   }
 
-  request(db: number): ErrorReply | null {
-    const limit = this.#limitOf(db);
-    const retryMs = this.#rates.request(db, limit?.rate ?? Infinity);
-    return retryMs === 0 || limit === undefined
-      ? null
-      : tenantAboveRate(limit.name, limit.rate, retryMs);
-  }
-
-  charge(db: number, requests: number): void {
-    if (requests > 0) this.#rates.charge(db, this.rate(db), requests);
-  }
-
-  rate(db: number): number {
-    return this.#limitOf(db)?.rate ?? Infinity;
+  rate(db: number): ReturnType<TenantPort["rate"]> {
+    return this.#limitOf(db) ?? null;
   }
 
   nxWait(db: number): TenantSettings["nxWait"] {
@@ -74,7 +60,16 @@ export class Tenants implements TenantPort {
   }
 
   usage(db: number): TenantUsage {
-    return { rate: this.#rates.demand(db), ...this.#held(db) };
+    return { ...this.#traffic.load(db), ...this.#held(db) };
+  }
+
+  flows(): readonly (readonly [{ tenant: string } | { user: string }, FlowStatistics])[] {
+    return [...this.#traffic.flows.all()].flatMap((flow) => {
+      const { id } = flow;
+      const tenant = typeof id === "number" ? this.#limitOf(id)?.name : undefined;
+      if (typeof id === "number" && tenant === undefined) return [];
+      return [[tenant === undefined ? { user: String(id) } : { tenant }, flow] as const];
+    });
   }
 
   records(): readonly (readonly [string, TenantRecord])[] {

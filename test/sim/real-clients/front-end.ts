@@ -16,7 +16,6 @@ import type { LockPlans } from "../../../src/server/locks/lock-plans.ts";
 import { NxWaits } from "../../../src/server/locks/nx-waits.ts";
 import { createServerPort } from "../../../src/server/server-port.ts";
 import { Server } from "../../../src/server/server.ts";
-import { TenantRates } from "../../../src/server/tenants/tenant-rates.ts";
 import { UserWatch } from "../../../src/server/user-watch.ts";
 import { assert, present } from "../../../src/base/assert.ts";
 import type { SimProcess } from "../host/process.ts";
@@ -43,7 +42,6 @@ export class FrontEnd implements NodeFrontEnd {
   readonly #scheduler: Scheduler;
   readonly #settings: Settings;
   readonly #server: Server;
-  readonly #rates: TenantRates;
   readonly #sockets = new Set<SimSocket>();
   #port: ServerPort | null = null;
   #isStopping = false;
@@ -62,14 +60,15 @@ export class FrontEnd implements NodeFrontEnd {
       ...{ warn: ignore, tickMs: tickMsOf(swarm) },
     });
     this.#server = server;
-    this.#rates = new TenantRates(clock, {
+    server.traffic.peers = {
       reports: () => node.core?.demandsElsewhere() ?? [],
       tell: () => node.core?.reportDemand(),
-    });
+    };
     this.coreOptions = {
       pinnedLevel,
       onAnswered: () => server.flush(),
-      tenantDemand: () => this.#rates.report(),
+      tenantMeter: server.traffic,
+      tenantDemand: () => server.traffic.report(),
       onSessionsLost: () => {
         for (const connection of server.dataConnections()) {
           if ((connection.session.lockSession?.touched.size ?? 0) > 0) connection.kill();
@@ -101,13 +100,13 @@ export class FrontEnd implements NodeFrontEnd {
       },
       routes: new ClientRoutes(core, { redirects: false }),
       historyQueries: openHistoryQueries(settings.configuration, core),
-      tenantRates: this.#rates,
     });
     this.#port = port;
-    server.paceTenants(port);
+    server.traffic.port = port;
     const dispatcher = new Dispatcher({
       ...{ node: core, nodes: new ClientNodes(core), port, locks, lockLog: null },
       ...{ pubsub: server.pubsub, tracking: server.tracking, counters: server.counters },
+      traffic: server.traffic,
       nxWaits: new NxWaits({ locks: core.locks, settings, port, lockLog: null, warn: ignore }),
       ...{ shutdown: ignore, warn: ignore },
     });
@@ -137,10 +136,16 @@ export class FrontEnd implements NodeFrontEnd {
     socket.once("close", () => this.#sockets.delete(socket));
   }
 
-  /** Uses up a tenant's rate limit, as a large request would. */
+  /** Uses up a tenant's rate limit, as a burst of renewals would. */
   charge(tenant: string, requests: number): void {
     const db = this.#port?.tenants.database(tenant) ?? null;
-    if (db !== null) this.process.post(0, () => this.#port?.tenants.charge(db, requests));
+    const limit = db === null ? null : this.#port?.tenants.rate(db);
+    if (db === null || !limit) return;
+    this.process.post(0, () => {
+      const nowMs = this.#node.clock.monotonicMs();
+      for (let left = limit.rate + requests; left > 0; left -= 1)
+        this.#server.traffic.rates.request(db, limit.rate, "admit", nowMs);
+    });
   }
 
   /** Stops the node as SIGTERM does. */

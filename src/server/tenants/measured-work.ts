@@ -1,0 +1,100 @@
+/**
+ * The work that each kind of command has recently taken in a tenant's database, or in the databases without a tenant.
+ * A client's node may not run the command itself, so nodes report the expensive kinds to their peers.
+ */
+import type { Millis } from "../../base/ids.ts";
+import { SCRIPTS_KNOWN_MAX } from "../../base/limits.ts";
+
+/** Less work than this is not recorded, and a flow that is alone need not account for it. */
+export const NEGLIGIBLE_MS: Millis = 0.1;
+
+/** The steps that a replica runs in about a millisecond. */
+const STEPS_PER_MS = 200_000;
+
+/** The weight of the latest run in the average. */
+const WEIGHT = 1 / 4;
+
+const KEPT_SECONDS = 10;
+const REPORTED_MS_LEAST: Millis = 1;
+const REPORTED_KINDS_MAX = 64;
+const REPORTED_WORK = /\bwork:(\d+):(\S+)=(\d+)/g;
+
+interface Measurement {
+  /** The highest average that a peer reports. */
+  elsewhereMs: Millis;
+  averageMs: Millis;
+  /** The time that the last run took. */
+  lastMs: Millis;
+  idleSeconds: number;
+}
+
+export class MeasuredWork {
+  /** By kind and database. */
+  readonly #kinds = new Map<string, Map<number, Measurement>>();
+
+  of(db: number, kind: string): Millis {
+    const found = this.#kinds.get(kind)?.get(db);
+    return found === undefined ? 0 : Math.max(found.averageMs, found.elsewhereMs);
+  }
+
+  /** `steps` is 0 for a command that counts none. Returns true if the peers should hear of the result at once. */
+  record(db: number, kind: string, steps: number, ms: Millis): boolean {
+    const tookMs = steps > 0 ? steps / STEPS_PER_MS : ms;
+    const found = this.#kinds.get(kind)?.get(db);
+    if (found === undefined && tookMs <= NEGLIGIBLE_MS) return false;
+    const measurement = found ?? this.#add(db, kind);
+    const { averageMs: oldMs, lastMs } = measurement;
+    // One slow run may be a garbage collection or cold code.
+    const workMs = steps > 0 ? tookMs : Math.min(tookMs, lastMs);
+    measurement.averageMs = oldMs === 0 ? workMs : oldMs + WEIGHT * (workMs - oldMs);
+    measurement.lastMs = tookMs;
+    measurement.idleSeconds = 0;
+    return measurement.averageMs > Math.max(REPORTED_MS_LEAST, 2 * oldMs);
+  }
+
+  /** Call this once per second. */
+  forgetOld(): void {
+    for (const { db, kind, measurement } of this.#all()) {
+      measurement.idleSeconds += 1;
+      if (measurement.idleSeconds <= KEPT_SECONDS) continue;
+      const databases = this.#kinds.get(kind);
+      databases?.delete(db);
+      if (databases?.size === 0) this.#kinds.delete(kind);
+    }
+  }
+
+  /** Encodes the most expensive kinds, as words that older releases ignore: `work:34:scan=12`. */
+  report(): string[] {
+    return this.#all()
+      .filter(({ measurement }) => measurement.averageMs > REPORTED_MS_LEAST)
+      .sort((one, other) => other.measurement.averageMs - one.measurement.averageMs)
+      .slice(0, REPORTED_KINDS_MAX)
+      .map(
+        ({ db, kind, measurement }) =>
+          `work:${db}:${encodeURIComponent(kind)}=${Math.round(measurement.averageMs)}`,
+      );
+  }
+
+  /** Takes the latest reports of the peers. */
+  read(reports: string): void {
+    for (const { measurement } of this.#all()) measurement.elsewhereMs = 0;
+    for (const [, db, kind = "", ms] of reports.matchAll(REPORTED_WORK)) {
+      const measurement = this.#kinds.get(kind)?.get(Number(db)) ?? this.#add(Number(db), kind);
+      measurement.elsewhereMs = Math.max(measurement.elsewhereMs, Number(ms));
+    }
+  }
+
+  #add(db: number, kind: string): Measurement {
+    if (this.#kinds.size >= SCRIPTS_KNOWN_MAX) this.#kinds.clear();
+    const measurement = { elsewhereMs: 0, averageMs: 0, lastMs: 0, idleSeconds: 0 };
+    const databases = this.#kinds.get(kind) ?? new Map<number, Measurement>();
+    this.#kinds.set(kind, databases.set(db, measurement));
+    return measurement;
+  }
+
+  #all(): { readonly db: number; readonly kind: string; readonly measurement: Measurement }[] {
+    return [...this.#kinds].flatMap(([kind, databases]) =>
+      Array.from(databases, ([db, measurement]) => ({ db, kind, measurement })),
+    );
+  }
+}
