@@ -219,6 +219,10 @@ const STATUS = record({
   history: optional(HISTORY),
   /** Absent unless the node is saturated and receives nearly all client commands. */
   saturation: optional(SATURATION),
+  /** The master that the node's Sentinel port names, or 0. Absent without that port. */
+  sentinelMaster: optional(integer),
+  /** The options that should be equal on all nodes. Absent in replies of versions before 0.11.0. */
+  options: optional(list(record({ name: text, value: text }))),
 });
 
 export function statusReply(status: NodeStatus): Reply {

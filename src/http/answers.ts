@@ -330,6 +330,7 @@ export const cluster = ofCommand({
       {
         upgrade: object("HeldUpgrade", { supportedLevel: number, heldBy: list(number) }),
         preferredLeaders: object("PreferredLeaders", { nodes: list(number), zones: list(text) }),
+        sentinelMaster: number,
         lastBackupMs: number,
       },
     ),

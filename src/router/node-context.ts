@@ -49,6 +49,8 @@ export interface RouterOptions {
   readonly version?: string;
   readonly clients?: ClientPorts;
   readonly rescuesDefaultUser?: boolean;
+  /** Returns the current values of the options that should be equal on all nodes. */
+  readonly sharedOptions?: () => ReadonlyMap<string, string>;
   /** Returns the places where the data directory is damaged, or an empty string. */
   readonly diskDamage?: () => string;
   /** Returns true while the node has `maxclients` connections. */

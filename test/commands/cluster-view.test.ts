@@ -56,6 +56,24 @@ function member(node: number, voter = true): GroupStatus["members"][number] {
 }
 
 suite("cli/cluster-view", (test) => {
+  test("the status shows the Sentinel master only if a node has a Sentinel port", () => {
+    const shown = (...masters: readonly number[]): string | undefined => {
+      const others = masters.map((sentinelMaster, at) => ({ ...said(at + 2), sentinelMaster }));
+      return /Sentinel master: (.*)/.exec(statusText(viewCluster(said(1), others)))?.[1];
+    };
+    assert.equal([shown(), shown(0, 0), shown(0, 3)], [undefined, "none", "node 3"]);
+  });
+
+  test("differing options are a warning, not a problem", () => {
+    const [asked, ...others] = [1, 2, 3].map((node) => ({
+      ...said(node),
+      options: [{ name: "nx-wait", value: node === 3 ? "50ms" : "0ms" }],
+    }));
+    const view = viewCluster(present(asked, "node 1 has replied"), others);
+    assert.equal(view.problems, []);
+    assert.match(statusText(view), "! warning: --nx-wait is 0ms on nodes 1, 2 and 50ms on node 3;");
+  });
+
   test("the status is read again during a leadership transfer, but not without a majority", async () => {
     const deposed = said(1, [group(1, { role: "follower", leader: 0, leaseMs: 0 })]);
     const unconfirmed = said(1, [group(1, { leaseMs: 0 })]);

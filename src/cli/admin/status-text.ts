@@ -51,7 +51,7 @@ export function statusJson(view: ClusterView, layout: Layout | null = null): str
 }
 
 function settingLines(view: ClusterView): string[] {
-  const { featureLevel, upgrade, preferredLeaders, groups } = view;
+  const { featureLevel, upgrade, preferredLeaders, sentinelMaster, groups } = view;
   const supported =
     upgrade === undefined ? "" : `, supported by all nodes: ${upgrade.supportedLevel}`;
   const kept = groups.filter(({ handedOver }) => handedOver).map(({ group }) => group);
@@ -62,6 +62,9 @@ function settingLines(view: ClusterView): string[] {
       ? []
       : [`preferred leaders: ${preferenceText(preferredLeaders)}`]),
     ...(kept.length === 0 ? [] : [`leader chosen by PAXOS.HANDOVER: ${named("group", kept)}`]),
+    ...(sentinelMaster === undefined
+      ? []
+      : [`Sentinel master: ${sentinelMaster === 0 ? "none" : `node ${sentinelMaster}`}`]),
   ];
   return [...lines.map((line) => `  ${line}`), ""];
 }

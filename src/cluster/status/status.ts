@@ -27,6 +27,7 @@ type StatusContext = NodeContext & {
   readonly outages: Outages;
   readonly balancer: Balancer;
   readonly saturation: SaturationWatch;
+  readonly master: { readonly node: NodeId };
 };
 
 export function nodeStatus(
@@ -76,6 +77,10 @@ export function nodeStatus(
     ...(recovery === null ? {} : { recovery }),
     ...(sinkErrors.length === 0 ? {} : { sinkErrors }),
     ...(history === null ? {} : { history }),
+    ...(clients.ports.has("sentinel") ? { sentinelMaster: context.master.node } : {}),
+    ...(options.sharedOptions === undefined
+      ? {}
+      : { options: [...options.sharedOptions()].map(([name, value]) => ({ name, value })) }),
     nodes,
     groups: groups.map((group) => ({
       ...groupStatus(context, group),

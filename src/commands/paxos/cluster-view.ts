@@ -14,6 +14,7 @@ import type {
   RestoreStatus,
   SinkError,
 } from "../../admin/status.ts";
+import { optionWarnings } from "./option-differences.ts";
 import { restoreWarnings } from "./restore-status.ts";
 import { isBehind, lostGroupProblems, toleranceOf, type Tolerance } from "./tolerance.ts";
 import { divergenceProblems, excludedNodes, findingsOf } from "../../admin/divergence.ts";
@@ -101,6 +102,8 @@ export interface ClusterView {
     readonly nodes: readonly NodeId[];
     readonly zones: readonly string[];
   };
+  /** The master that the Sentinel ports name, or 0 if none does. Absent if no node has a Sentinel port. */
+  readonly sentinelMaster?: NodeId;
   /** The wall time of the last completed backup. Absent if there has been none. */
   readonly lastBackupMs?: number;
   /** True when nodes differ in version or feature level. That is normal during a rolling upgrade. */
@@ -157,6 +160,7 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
     featureLevel: levelInUse(statuses, groups),
     ...(upgrade === null ? {} : { upgrade }),
     ...preferredLeaders(statuses),
+    ...sentinelMaster(statuses),
     ...(lastBackupMs === 0 ? {} : { lastBackupMs }),
     mixed:
       differ(nodes.map((each) => each.version)) || differ(nodes.map((each) => each.featureLevel)),
@@ -178,6 +182,7 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
             `node ${node} has reached maxclients; look for leaked connections, or raise --maxclients and the open-file limit`,
         ),
       ...statuses.flatMap(saturationWarnings),
+      ...optionWarnings(statuses),
       ...certificateWarnings(nodes),
       ...(asked.isSplitOff === true && lastBackupMs === 0 ? [NO_BACKUP_SINCE_SPLIT] : []),
       ...restoreWarnings(statuses),
@@ -248,6 +253,12 @@ function preferredLeaders(statuses: readonly NodeStatus[]): Pick<ClusterView, "p
   const known = statuses.flatMap(({ preference }) => preference ?? []);
   const { nodes = [], zones = [] } = known.sort((a, b) => b.version - a.version)[0] ?? {};
   return nodes.length + zones.length === 0 ? {} : { preferredLeaders: { nodes, zones } };
+}
+
+/** The ports differ only briefly, so the first one that names a master decides. */
+function sentinelMaster(statuses: readonly NodeStatus[]): Pick<ClusterView, "sentinelMaster"> {
+  const named = statuses.flatMap((status) => status.sentinelMaster ?? []);
+  return named.length === 0 ? {} : { sentinelMaster: named.find((node) => node !== 0) ?? 0 };
 }
 
 /**
