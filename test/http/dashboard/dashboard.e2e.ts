@@ -1,5 +1,6 @@
 /** The dashboard in a browser. All tests share one cluster, and the last ones break it. */
-// runner: slow
+// runner: release
+// runner: timed (a starved leader would be reported as a problem)
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Locator, Page } from "playwright-core";
 import * as assert from "uvu/assert";
@@ -11,11 +12,13 @@ import { RespClient } from "../../support/resp-client.ts";
 import { suite } from "../../support/suite.ts";
 import { until } from "../../support/until.ts";
 import { INCIDENT_KEY, playIncident } from "./incident.ts";
-import { loaded, SCREENS, shownWhenSettled, withStage, type Stage } from "./stage.ts";
+import { loaded, SCREENS, withStage, type Stage } from "./stage.ts";
 
 const HASH_LOCK = "redis.call('hset', KEYS[1], ARGV[1], 1) redis.call('pexpire', KEYS[1], 600000)";
 const LEASE = ["PX", 600_000] as const;
 const HOSTILE = "<img src=x onerror=alert(1)>";
+/** A change of leader on a busy machine stays listed as a problem for a minute. */
+const UNTIL_CLEARED = { timeout: 90_000 };
 
 let shared: { readonly stage: Promise<Stage>; readonly close: () => void } | null = null;
 let idle: NodeJS.Timeout | undefined;
@@ -79,7 +82,7 @@ suite(
         await stage.page(
           `#/lock?key=${INCIDENT_KEY}`,
           async (page) => {
-            await shownWhenSettled(page.getByText("Healthy", { exact: true }));
+            await page.getByText("Healthy", { exact: true }).waitFor(UNTIL_CLEARED);
             await card(page, "Holders")
               .getByText(/billing-pod-2 · 127\.0\.0\.1:/)
               .waitFor();
@@ -172,7 +175,7 @@ suite(
         await stage.page("", async (page) => {
           for (const [fragment, text] of views) {
             await page.goto(`${stage.origin}/${fragment}`);
-            await shownWhenSettled(page.getByText(text).first());
+            await page.getByText(text).first().waitFor(UNTIL_CLEARED);
             await loaded(page);
             for (const [screen, size] of Object.entries(SCREENS)) {
               await page.setViewportSize(size);
@@ -402,7 +405,7 @@ suite(
         );
         await stage.page("", async (page) => {
           await page.getByText(problem).waitFor();
-          await shownWhenSettled(link(page, "1 problem"));
+          await link(page, "1 problem").waitFor(UNTIL_CLEARED);
           await link(card(page, "Problems"), "Tenants").click();
           await link(page.locator("tr", { hasText: "at a limit" }), "Show locks").click();
           await button(page.locator("tr", { hasText: "nightly" }), "Break").click();
@@ -420,8 +423,7 @@ suite(
           await page.goto(`${stage.origin}/?reloaded`);
           await card(page, "Problems").getByText(problem).getByText("Not seen since").waitFor();
           await page.clock.setSystemTime(Date.now() + 61_000);
-          await page.getByText(problem).waitFor({ state: "detached" });
-          await shownWhenSettled(link(page, "Healthy"));
+          await link(page, "Healthy").waitFor(UNTIL_CLEARED);
         });
       }),
     );

@@ -1,17 +1,10 @@
 /** One browser and one cluster with history, for the dashboard's tests and screenshots. */
-import {
-  chromium,
-  type Browser,
-  type BrowserContextOptions,
-  type Locator,
-  type Page,
-} from "playwright-core";
+import { chromium, type Browser, type BrowserContextOptions, type Page } from "playwright-core";
 import * as assert from "uvu/assert";
 import { withPaxlockCluster, type PaxlockCluster } from "../../support/paxlock-cluster.ts";
 import { withPostgres, type Postgres } from "../../support/postgres.ts";
 import { findProgram } from "../../support/programs.ts";
 import { RespClient } from "../../support/resp-client.ts";
-import { untilWith } from "../../support/until.ts";
 import { Authority } from "../../transport/certificates.ts";
 
 /** Disables background network requests, and the sandbox when running as root. */
@@ -161,26 +154,4 @@ async function untilRecorded(stage: Stage): Promise<void> {
 /** Waits until every card has its first data or error. */
 export async function loaded(page: Page): Promise<void> {
   await page.locator('main:has(h1):not(:has([aria-busy="true"]))').waitFor();
-}
-
-/**
- * Waits for an element that an unrelated problem would hide. On a busy machine, a leader can briefly lose its majority,
- * and the dashboard lists a problem for a minute after it ends. This function discards ended
- * problems and reloads the page. A problem that persists fails the wait, and the error names it.
- */
-export async function shownWhenSettled(element: Locator): Promise<void> {
-  const page = element.page();
-  let remembered = "";
-  await untilWith({ limitMs: 90_000, everyMs: 100 })(
-    () => `${element.toString()} is visible; problems: ${remembered}`,
-    async () => {
-      if (await element.isVisible()) return true;
-      remembered = await page.evaluate<string>("Object.values(sessionStorage).join()");
-      if (remembered.includes('"endedMs"')) {
-        await page.evaluate('addEventListener("pagehide", () => sessionStorage.clear())');
-        await page.reload();
-      }
-      return false;
-    },
-  );
 }
