@@ -113,7 +113,7 @@ suite(
       }
     });
   },
-  { timeoutMs: 360_000 + MINUTES * 60_000 },
+  { timeoutMs: 600_000 + MINUTES * 60_000 },
 );
 
 suite(
@@ -131,7 +131,7 @@ suite(
       });
     });
   },
-  { timeoutMs: 360_000 + MINUTES * 60_000 },
+  { timeoutMs: 600_000 + MINUTES * 60_000 },
 );
 
 suite(

@@ -9,10 +9,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { readStatus, type NodeStatus } from "../../src/admin/status.ts";
 import { until } from "../clients/support.ts";
 import { ManagedProcess, type Exit } from "../support/managed-process.ts";
-import { paxlockCommand, type LogLine } from "../support/paxlock-process.ts";
+import {
+  paxlockCommand,
+  runPaxlock,
+  type LogLine,
+  type PaxlockResult,
+} from "../support/paxlock-process.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
-import { untilWith } from "../support/until.ts";
 import { address, type Lab } from "./lab.ts";
 import { fakeClock, shiftClock } from "./shifted-clock.ts";
 
@@ -141,13 +145,6 @@ export class Cluster {
       SETTLE_MS_MAX,
     );
     return leaders;
-  }
-
-  /** Waits until a restarted node leads a group again. */
-  async untilLeads(node: ChaosNode): Promise<void> {
-    await untilWith({ everyMs: 200 })(`node ${node.id} leads again`, async () =>
-      (await node.status()).groups.some(({ leader }) => leader === node.id),
-    );
   }
 
   async destroy(): Promise<void> {
@@ -307,6 +304,11 @@ export class ChaosNode {
     } finally {
       client.close();
     }
+  }
+
+  /** Runs `paxlock status` against the node. */
+  async runStatus(...options: readonly string[]): Promise<PaxlockResult> {
+    return runPaxlock(["status", "--address", `${this.host}:${CLIENT_PORT}`, ...options]);
   }
 
   /** Leaves no byte free on the disk. */

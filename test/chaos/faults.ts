@@ -1,5 +1,8 @@
 /** The faults of the chaos test. Each is an object that can be started and healed. */
+import { setTimeout as sleep } from "node:timers/promises";
+import * as assert from "uvu/assert";
 import { LOG_SEGMENT_BYTES } from "../../src/base/limits.ts";
+import { untilWith } from "../support/until.ts";
 import { Application } from "./application.ts";
 import type { Cluster } from "./cluster.ts";
 import type { Cut } from "./lab.ts";
@@ -112,7 +115,7 @@ export function oneWay(
   return network(cluster, { kind: "one-way", description, struck: [id] }, { ways, cut });
 }
 
-/** Gracefully restarts the nodes, one at a time. */
+/** Follows "Rolling restart" in `docs/operations.md`. */
 export function rollingRestart(cluster: Cluster): Fault {
   return {
     kind: "rolling-restart",
@@ -120,9 +123,20 @@ export function rollingRestart(cluster: Cluster): Fault {
     struck: [],
     start: async () => {
       for (const node of cluster.nodes) {
+        const permit = await node.runStatus("--before-stop");
+        assert.is(permit.code, 0, permit.stdout + permit.stderr);
         await node.stop();
         await node.start();
-        await cluster.untilLeads(node);
+        let output = "";
+        await untilWith({ everyMs: 500 })(
+          () => `paxlock status exits with 0\n${output}`,
+          async () => {
+            const { code, stdout, stderr } = await node.runStatus();
+            output = stdout + stderr;
+            return code === 0;
+          },
+        );
+        await sleep(5_000);
       }
     },
     heal: () => Promise.resolve(),
@@ -162,8 +176,8 @@ const BALLAST = Object.fromEntries(
   Array.from({ length: 400 }, (_, index) => [`{b}${index}`, "x".repeat(1_500)]),
 );
 const BALLAST_BYTES = 400 * 1_500;
-/** Clients must first write about 50 MB, which is slow while other tests use the disk. */
-const FILLING_MS_MAX = 60_000;
+/** Clients must first write about 50 MB, which is slow on a busy machine. The limit only detects hangs. */
+const FILLING_MS_MAX = 180_000;
 const FULL = /no space left/gi;
 
 /** Fills a node's disk, and sends writes until the node runs out of space. */
