@@ -100,6 +100,7 @@ export async function startNode(
     const stateBytesMax = checkMemory(memory, folder, log);
     started = await startCore({
       configuration: autoJoin?.afterOpen(folder.meta) ?? configuration,
+      settings,
       log,
       folder,
       stateBytesMax,

@@ -7,6 +7,8 @@ import { askerOf, subscriptionsReply } from "../commands/redis/pubsub.ts";
 import { REDIS_VERSION } from "../commands/redis/redis-version.ts";
 import type { ListenerKind } from "../commands/session.ts";
 import type { Configuration } from "../config/configuration.ts";
+import type { Settings } from "../config/settings.ts";
+import { sharedOptions } from "../config/shared-options.ts";
 import { VERSION } from "../config/version.ts";
 import { NodeCore } from "../core/node-core.ts";
 import { FEATURE_LEVEL } from "../machine/feature-level.ts";
@@ -31,6 +33,7 @@ import { warmScriptsForTenants } from "./warm-scripts.ts";
 
 interface CoreParts {
   readonly configuration: Configuration;
+  readonly settings: Settings;
   readonly log: Logger;
   readonly folder: DataFolder;
   readonly stateBytesMax: number;
@@ -123,6 +126,7 @@ export async function startCore(parts: CoreParts): Promise<StartedCore> {
       awaitsRestore: configuration.awaitsRestore && !configuration.join,
       startedEmpty: bootstrap.isEmpty,
       rescuesDefaultUser: configuration.rescueDefaultUser,
+      sharedOptions: () => sharedOptions(configuration, parts.settings.values),
       diskDamage: () => folder.storage.damage?.reason ?? "",
       busyMs: eventLoopBusyMs,
       clientsFull: () => server.excessClients >= 0,
