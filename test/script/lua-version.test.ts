@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
 import * as assert from "uvu/assert";
-import { meteredLua } from "../../.build/lua.ts";
+import { luaNotices, meteredLua } from "../../.build/lua.ts";
 import manifest from "../../package.json" with { type: "json" };
 import { isPinned } from "../../src/node/lua/files.ts";
 import { suite } from "../support/suite.ts";
@@ -25,6 +25,16 @@ suite(
 
       assert.is(createHash("sha256").update(bytes).digest("hex"), SHA_256);
       assert.is(manifest.dependencies["wasmoon-lua5.1"], "1.18.10", "npm installs no other");
+    });
+
+    test("the interpreter ships with the notices of everything that it contains", () => {
+      const holders = [
+        "Lua.org, PUC-Rio",
+        "Gabriel Francisco",
+        "Emscripten authors",
+        "Rich Felker",
+      ];
+      for (const holder of holders) assert.match(luaNotices(), new RegExp(`Copyright .*${holder}`));
     });
 
     test("the build step produces the pinned metered interpreter", async () => {
