@@ -25,7 +25,7 @@ import { describeDegradation, describeOutages } from "../admin/health.ts";
 
 /** Binds the peer port. Returns null for a single node. */
 export async function listenToPeers(
-  { peerBind }: Configuration,
+  { peerBind, given, nodeId }: Configuration,
   log: Logger,
 ): Promise<PeerListener | null> {
   if (peerBind === null) return null;
@@ -39,6 +39,8 @@ export async function listenToPeers(
       port: peerBind.port,
       portOption: "--peer-bind",
       addressOption: "--peer-bind",
+      // A configuration file that was copied from another machine still has that machine's node ID.
+      ...(given.has("node-id") && !given.has("peer-bind") ? { listedNode: nodeId } : {}),
     });
   }
 }

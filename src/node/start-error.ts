@@ -62,12 +62,19 @@ export function listenError(
     /** The option that the error message tells the operator to change. */
     readonly portOption?: string;
     readonly addressOption?: string;
+    /** Set if the address is the entry of this node in `--peers`. */
+    readonly listedNode?: number;
   },
 ): unknown {
   const { port, portOption = "--port", addressOption = "--bind" } = asked;
   const address = failedAddress(thrown) ?? asked.address;
   const where = formatEndpoint({ host: address, port });
   const options = { cause: thrown };
+  const { listedNode } = asked;
+  const otherAddress =
+    listedNode === undefined
+      ? `choose another with ${addressOption}`
+      : `--peers lists it for node ${listedNode}, so correct --node-id or that entry (behind NAT, set ${addressOption})`;
   switch (errorCode(thrown)) {
     case "EADDRINUSE":
       return new StartError(
@@ -88,7 +95,7 @@ export function listenError(
     case "EINVAL":
       return new StartError(
         "address-not-available",
-        `${address} is not an address of this machine; choose another with ${addressOption}`,
+        `${address} is not an address of this machine; ${otherAddress}`,
         options,
       );
     case "ENOTFOUND":

@@ -12,21 +12,35 @@ const SOURCE_TEXTS: Readonly<Record<RouteSource, string>> = {
   configured: "from --peers",
 };
 
+/** True if the refusal says only that the dialled address leads to another node. */
+export function isWrongAddress(outcome: DialOutcome | AnswerOutcome): boolean {
+  if (outcome.kind !== "refused-here" && outcome.kind !== "refused-there") return false;
+  const { code } = outcome.kind === "refused-here" ? outcome.refusal : outcome;
+  return code === "node" || code === "itself";
+}
+
 interface FailedDial {
   readonly peer: Peer;
   readonly route: Route;
   readonly outcome: Exclude<DialOutcome, { kind: "linked" }>;
+  /** True if the address comes from the cluster's member list, so that `--peers` cannot be at fault. */
+  readonly isMemberAddress: boolean;
 }
 
 /** Also sets `route.problem`. An unreachable peer is logged only once it has been down for `quietMs`. */
 export function logDial(
   problems: ProblemLog,
-  { peer, route, outcome }: FailedDial,
+  { peer, route, outcome, isMemberAddress }: FailedDial,
   quietMs: number,
 ): void {
   const subject = `node ${peer.id}`;
   const source = peer.routes.length === 1 ? "" : ` (${SOURCE_TEXTS[route.source]})`;
   const node = `${subject} at ${route.address}${source}`;
+  if (isMemberAddress && isWrongAddress(outcome)) {
+    route.problem = `another node has its address; if it has been replaced, remove node ${peer.id}`;
+    problems.warn(subject, `cannot reach ${node}: ${route.problem}`);
+    return;
+  }
   switch (outcome.kind) {
     case "knocked":
       route.problem = "waiting for it to connect";

@@ -38,7 +38,7 @@ import { probeUntilSettled } from "./copy-check.ts";
 import type { Check, DialOptions, DialOutcome } from "./dialing.ts";
 import { Dial } from "./dialing.ts";
 import type { Identity, Refusal } from "./handshake.ts";
-import { logAnswer, logDial } from "./handshake-log.ts";
+import { isWrongAddress, logAnswer, logDial } from "./handshake-log.ts";
 import { Link } from "./link.ts";
 import type { PeerListener } from "./listener.ts";
 import { sharedLookup } from "./lookup.ts";
@@ -546,7 +546,8 @@ export class PeerTransport implements Transport {
       this.#linked(peer, outcome, route.address);
       return;
     }
-    logDial(this.#problems, { peer, route, outcome }, this.#timing.quietMs);
+    const isMemberAddress = this.#isMemberAddress(peer.id, route);
+    logDial(this.#problems, { peer, route, outcome, isMemberAddress }, this.#timing.quietMs);
     if (peer.address === null) {
       // A node outside the member list is dialled only once each time it asks to be dialled back.
       peer.stopDialing();
@@ -565,6 +566,16 @@ export class PeerTransport implements Transport {
     if (peer.link === null) route.dialSoon();
     const answer = answerOf(outcome);
     if (this.#believes(peer.id, route.address, answer)) this.#options.onAnswer?.(peer.id, answer);
+  }
+
+  /** An initial member takes its first member list from `--peers`, so it trusts only the address of a node that it has met. */
+  #isMemberAddress(node: NodeId, { source, address }: Route): boolean {
+    if (source === "configured") return false;
+    if (this.#admission.hasMet(node)) return true;
+    const isListed = this.#options.configured?.some(
+      (one) => one.id === node && one.address === address,
+    );
+    return this.#self.initialMembers === "" && isListed !== true;
   }
 
   #believes(node: NodeId, address: string, answer: PeerAnswer): boolean {
@@ -666,7 +677,9 @@ export class PeerTransport implements Transport {
   #answered(place: string, outcome: AnswerOutcome): void {
     if (outcome.kind === "refused-there" && outcome.code === "removed")
       this.#removedBy.add(outcome.other.node);
-    logAnswer(this.#problems, place, outcome);
+    // A replacement at the old address receives the calls for its predecessor. The callers log that themselves.
+    if (this.#self.initialMembers !== "" || !isWrongAddress(outcome))
+      logAnswer(this.#problems, place, outcome);
     switch (outcome.kind) {
       case "linked":
         this.#linked(this.#peer(outcome.other.node), outcome, null);

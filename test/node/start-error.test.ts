@@ -23,6 +23,12 @@ suite("node/start-error", (test) => {
     }
   });
 
+  test("a foreign address from --peers points to the node ID first", () => {
+    const thrown = Object.assign(new Error("no"), { code: "EADDRNOTAVAIL" });
+    const asked = { address: "10.0.0.1", port: 16379, addressOption: "--peer-bind", listedNode: 1 };
+    assert.match(String(errors.listenError(thrown, asked)), /for node 1, so correct --node-id/);
+  });
+
   test("an unusable data directory gives a one-line error with its path and --dir", () => {
     for (const [code, expected] of [
       ["EACCES", "folder-unwritable"],

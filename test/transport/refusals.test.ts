@@ -82,6 +82,21 @@ suite("transport/refusals", (test) => {
     });
   });
 
+  test("a replacement at its predecessor's address causes no advice about --peers", async () => {
+    const acquaintances = new Map([[1, { incarnation: "folder 1", boot: 1, session: "s" }]]);
+    const joining = { id: 4, identity: { initialMembers: "" } };
+    await withNodes([{ id: 2, acquaintances }, joining], async (nodes) => {
+      const [two, four] = nodes as [TestNode, TestNode];
+      const replaced = { id: 1, address: four.address.address };
+      two.start([replaced, four.address]);
+      four.start([replaced, two.address]);
+
+      const line = `cannot reach node 1 at ${replaced.address}: another node has its address; if it has been replaced, remove node 1`;
+      await until("both say so", () => nodes.every(({ lines }) => lines.includes(line)));
+      assert.not.match([...two.lines, ...four.lines].join(), "--peers");
+    });
+  });
+
   test("a peer address that points to the node itself is reported", async () => {
     await withNodes([{ id: 1 }], async (nodes) => {
       const [one] = nodes as [TestNode];
