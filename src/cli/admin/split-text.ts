@@ -59,11 +59,14 @@ export function progressLines(progress: SplitProgress): string[] {
         ...otherClusterLines(progress),
       ];
     case "ready": {
-      const advice = "Move these clients to their own side, or use --force to disconnect them.";
+      const advice = [
+        "Move these clients to their own side, or use --force to disconnect them.",
+        "All Sentinel ports name one master, so give a Sentinel client an agent or a node of its side.",
+      ];
       return [
         stageText(progress),
         ...connectionLines(progress),
-        ...(progress.wrongSide > 0 ? [advice] : []),
+        ...(progress.wrongSide > 0 ? advice : []),
       ];
     }
     case "none":
