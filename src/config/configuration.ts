@@ -165,6 +165,8 @@ export interface Configuration extends RuntimeValues {
   /** Absolute path, or empty when there is no configuration file. */
   readonly configFile: string;
   readonly client: ClientDefaults;
+  /** Names the flag, variable or line that supplied the password, for error messages. */
+  readonly passwordSource: string;
   /** The redis.conf directives that do not apply to Paxlock, formatted like `save (line 12)`. */
   readonly ignoredLines: readonly string[];
   /** Describes the values that are valid but probably mistakes. A node logs these at startup. */
@@ -182,6 +184,7 @@ export interface ParsedOptions {
   readonly given: ReadonlySet<OptionName>;
   /** The password, from `requirepass` or read from `requirepass-file`. */
   readonly password: string;
+  readonly passwordSource: string;
   /** The base directory for relative paths. */
   readonly workingDirectory: string;
   readonly client: ClientDefaults;
@@ -254,6 +257,7 @@ export function buildConfiguration(parsed: ParsedOptions): Configuration {
     ...ticks(values),
     ...leases(values),
     password,
+    passwordSource: parsed.passwordSource,
     rescueDefaultUser: boolean(values, "rescue-default-user"),
     protectedMode: boolean(values, "protected-mode"),
     maxClients: number(values, "maxclients"),

@@ -106,6 +106,7 @@ class Loader {
         values,
         given: new Set(settings.keys()),
         password,
+        passwordSource: passwordSource(settings),
         workingDirectory: this.#input.workingDirectory,
         client: this.#client,
         ignoredLines: this.#ignoredLines,
@@ -279,6 +280,12 @@ function retentionWarnings(settings: Settings): string[] {
   const text = fromBytes(keep.text) ?? "";
   const doubt = retentionDoubt(text, settings.get("history-allow-short-keep")?.value === true);
   return doubt === null ? [] : [`${keep.place}: ${quote(text)} ${doubt}`];
+}
+
+function passwordSource(settings: Settings): string {
+  const file = settings.get("requirepass-file");
+  if (typeof file?.value === "string" && file.value !== "") return `${file.value} (${file.place})`;
+  return settings.get("requirepass")?.place ?? "";
 }
 
 /** Clients may already use such a password, so it is not trimmed. */

@@ -93,6 +93,14 @@ suite("cli/addresses", (test) => {
     assert.not(clientSettings({ addresses: ["redis://me@a"], password: "x" }).userMayBePassword);
   });
 
+  test("the target names the option whose password is used", () => {
+    const url = ["--address", "redis://me:x@a"];
+    const sources = [[], url, [...url, "--requirepass", "y"]].map(
+      (argv) => target(...argv).passwordSource,
+    );
+    assert.equal(sources, ["", "the URL in --address", "--requirepass"]);
+  });
+
   test("no error shows the password of a malformed URL, wherever it is typed", () => {
     for (const text of MALFORMED) {
       for (const name of ["address", "host", "port", "bind", "peers", "otlp-endpoint", "history"]) {

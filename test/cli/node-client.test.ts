@@ -163,6 +163,10 @@ suite("cli/node-client", (test) => {
         client.close();
 
         assert.is(await refused(NodeClient.open(address, 2_000)), `127.0.0.1:${port}: WRONGPASS x`);
+        assert.is(
+          await refused(NodeClient.open({ ...address, passwordSource: "--requirepass" }, 2_000)),
+          `127.0.0.1:${port}: WRONGPASS x (the password comes from --requirepass)`,
+        );
       },
     );
   });

@@ -22,8 +22,10 @@ export function clusterConnector(
   const password = passwords[0] === undefined ? address.password : toBytes(passwords[0]);
   const userMayBePassword =
     logins[0]?.userMayBePassword === true && ["", toBytes(address.user ?? "")].includes(password);
+  const isFromUrl = passwords[0] !== undefined || userMayBePassword;
+  const passwordSource = isFromUrl ? "the URL in --auto-join" : (address.passwordSource ?? "");
   return () => {
-    const cluster = new ClusterClient({ ...address, password, userMayBePassword });
+    const cluster = new ClusterClient({ ...address, password, passwordSource, userMayBePassword });
     address = rotated(address);
     return {
       call: async (...words) => {

@@ -13,6 +13,7 @@ import { fromBytes, quote } from "../../config/values.ts";
 import { Namespaces } from "../locks/namespaces.ts";
 import { complain, EXIT, UsageError } from "../output/complain.ts";
 import type { SplitOptions } from "../own-options.ts";
+import { withPasswordSource } from "./node-client.ts";
 import { databaseOf, targetOf } from "./target.ts";
 import { tlsFailure } from "./tls-failure.ts";
 
@@ -25,7 +26,7 @@ export async function withClient(
   name: string,
   use: (client: Client, namespaces: Namespaces) => Promise<void>,
 ): Promise<void> {
-  const { endpoints, user, userMayBePassword, password, tls } = targetOf(options);
+  const { endpoints, user, userMayBePassword, password, passwordSource, tls } = targetOf(options);
   const prefix = userMayBePassword ? `redis://${encodeURIComponent(user ?? "")}@` : "";
   const db = databaseOf(options) ?? 0;
   const tenant = options.own.get("tenant");
@@ -48,7 +49,7 @@ export async function withClient(
     await use(first, namespaces);
   } catch (thrown) {
     if (!(thrown instanceof PaxlockError)) throw thrown;
-    complain(messageOf(thrown), exitCodeOf(thrown));
+    complain(withPasswordSource(messageOf(thrown), passwordSource), exitCodeOf(thrown));
   } finally {
     await namespaces.close();
   }

@@ -31,6 +31,8 @@ export interface NodeAddress {
   readonly userMayBePassword?: boolean;
   /** An empty password is sent only if `user` is set. */
   readonly password: string;
+  /** The option that supplied the password, which a failed login names. */
+  readonly passwordSource?: string;
   /** Omit it for a plaintext connection. */
   readonly tls?: ConnectionOptions | undefined;
 }
@@ -69,6 +71,13 @@ export function rejection(endpoint: Endpoint, text: string): NodeUnreachable {
     isRefused: kind === "login-failed" || kind === "no-permission",
     codes: [errorCode(text)],
   });
+}
+
+/** A password can come from a flag, the environment, a file or a URL, and one of them overrides the others. */
+export function withPasswordSource(text: string, source = ""): string {
+  return source !== "" && text.includes("WRONGPASS")
+    ? `${text} (the password comes from ${source})`
+    : text;
 }
 
 export function errorCode(text: string): string {
@@ -171,7 +180,10 @@ export class NodeClient {
         password,
       );
       // A server without AUTH quotes the arguments of the unknown command.
-      if (isErrorReply(reply)) throw rejection(address, reply.text.replace(/, with args .*/s, ""));
+      if (isErrorReply(reply)) {
+        const text = reply.text.replace(/, with args .*/s, "");
+        throw rejection(address, withPasswordSource(text, address.passwordSource));
+      }
     } catch (thrown) {
       client.close();
       throw thrown;

@@ -19,6 +19,8 @@ export interface Target {
   readonly userMayBePassword: boolean;
   /** Byte string; empty if there is none. */
   readonly password: string;
+  /** The option that supplied the password. Empty if there is none. */
+  readonly passwordSource: string;
   readonly tls: ConnectionOptions | undefined;
 }
 
@@ -48,11 +50,19 @@ export function targetOf({ serve, own }: SplitOptions): Target {
     configuration.tlsPort > 0 || [...named, ...configured].some(({ login }) => login?.tls === true);
   const tls = isSecure ? clientTls(configuration, endpoints) : undefined;
   const [{ username, password = "", userMayBePassword = false } = {}] = logins;
+  const urlSource = named.length > 0 ? "the URL in --address" : "the address in --config";
+  const hasUrlPassword = password !== "" || userMayBePassword;
   return {
     endpoints,
     user: own.get("user") ?? username ?? (client.user || undefined),
     userMayBePassword: userMayBePassword && !own.has("user") && configuration.password === "",
     password: configuration.password === "" ? toBytes(password) : configuration.password,
+    passwordSource:
+      configuration.password === ""
+        ? hasUrlPassword
+          ? urlSource
+          : ""
+        : configuration.passwordSource,
     tls,
   };
 }
