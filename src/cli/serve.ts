@@ -16,6 +16,7 @@ import type { Configuration } from "../config/configuration.ts";
 import { needsLauncher } from "../config/history-targets.ts";
 import { ApplyError } from "../machine/apply-error.ts";
 import type { AutoJoin } from "../node/auto-join.ts";
+import { withBootstrapSignal } from "../node/bootstrap-signal.ts";
 import type { LogSink } from "../node/log.ts";
 import { tuneGarbageCollector } from "../node/memory.ts";
 import { createLog, isPretty, streamSink } from "../node/log.ts";
@@ -50,7 +51,7 @@ export function loadNodeConfiguration(argv: readonly string[]): Configuration {
       "--history embedded works only with paxlock local (for one node, add --nodes 1); otherwise give a postgres:// URL",
     );
   }
-  return configuration;
+  return withBootstrapSignal(configuration);
 }
 
 /** Runs a node until it is stopped, then ends the process. */

@@ -17,6 +17,7 @@ import {
   isEmptyDirectory,
 } from "../transport/bootstrap-check.ts";
 import type { PeerTransport } from "../transport/peer-transport.ts";
+import { deleteSignalsOnceUsed } from "./bootstrap-signal.ts";
 import { systemScheduler } from "./clock.ts";
 import type { DataFolder } from "./data-folder.ts";
 import type { Logger } from "./log.ts";
@@ -40,6 +41,8 @@ export interface Bootstrap {
   readonly passed: Promise<void>;
   /** Resolves when a peer has barred this node from serving, and that is stored. The caller must stop serving at once. */
   readonly verdict: Promise<StartError>;
+  /** Call it once the groups exist. */
+  readonly watchSignals: (core: NodeCore) => void;
 }
 
 /** Throws a {@link StartError} if the directory is empty and bootstrapping is forbidden. */
@@ -91,7 +94,10 @@ export function prepareBootstrap(
       );
     },
   });
-  return { isEmpty, check, passed, verdict };
+  const watchSignals = (core: NodeCore): void => {
+    deleteSignalsOnceUsed(configuration.directory, () => core.group(0), log);
+  };
+  return { isEmpty, check, passed, verdict, watchSignals };
 }
 
 /**
@@ -132,6 +138,7 @@ export async function awaitVerdict(
   { transport, core }: { readonly transport: PeerTransport | null; readonly core: NodeCore },
   { bootstrapWaitMs }: Configuration,
 ): Promise<void> {
+  bootstrap.watchSignals(core);
   if (transport === null || bootstrap.isEmpty) return;
   const isSoleVoter = core.replica.groups.some(({ paxos }) => paxos.startedAlone);
   const dialled = isSoleVoter && sleep(bootstrapWaitMs / ALL_ACCEPTED_DIVISOR);
@@ -144,6 +151,6 @@ function forbidden(configuration: Configuration): StartError {
   const lost = peers.length === 0 ? "" : ` If the data is lost, ${replacement(configuration)}.`;
   return new StartError(
     "bootstrap-forbidden",
-    `the data directory ${directory} holds no data, and --bootstrap no forbids starting a new cluster. Check --dir and that the volume is mounted.${lost} For the first start of a new cluster, use --bootstrap yes`,
+    `the data directory ${directory} holds no data, and --bootstrap no forbids starting a new cluster. Check --dir and that the volume is mounted.${lost} For the first start of a new cluster, use --bootstrap yes, or install.sh --bootstrap`,
   );
 }

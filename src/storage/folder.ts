@@ -30,6 +30,8 @@ import {
   encodeLogHead,
   FOLDER_FORMAT,
   JOIN_FILE,
+  BOOTSTRAP_SIGNAL,
+  RESTORE_SIGNAL,
   LMDB_FILE,
   LMDB_LOCK_FILE,
   LOG_ROW,
@@ -250,7 +252,8 @@ export function checkIdentity(
   return decoded.meta;
 }
 
-function checkExpected(
+/** Throws unless the directory has the expected identity. */
+export function checkExpected(
   meta: FolderMeta,
   { directory, expect = {} }: Pick<StorageOptions, "directory" | "expect">,
 ): void {
@@ -310,7 +313,7 @@ const NEW_DATA_FILE = `${DATA_FILE}.new`;
  * The names in a data directory, other than log segments. `paxlock local --nodes 1` creates `embedded-history` first.
  */
 const OWN_FILES = new RegExp(
-  `^(${DATA_FILE}(\\.new)?|${LMDB_FILE}|${LMDB_LOCK_FILE}|owner(-[0-9a-f]+|-next)?\\.(json|sock)(\\.new)?|${JOIN_FILE}|embedded-history|lost\\+found)$`,
+  `^(${DATA_FILE}(\\.new)?|${LMDB_FILE}|${LMDB_LOCK_FILE}|owner(-[0-9a-f]+|-next)?\\.(json|sock)(\\.new)?|${JOIN_FILE}|${BOOTSTRAP_SIGNAL}|${RESTORE_SIGNAL}|embedded-history|lost\\+found)$`,
 );
 
 /** The permission bits of a file's owner, and of all other users. */

@@ -51,6 +51,9 @@ const CHECK_BYTES = 4;
 export const DATA_FILE = "state.plx";
 /** Exists while a new node waits for its ID, see `node/auto-join.ts`. */
 export const JOIN_FILE = "join-request";
+/** An operator creates one of these to allow one bootstrap, as `--bootstrap yes` or `--bootstrap restore` would. */
+export const BOOTSTRAP_SIGNAL = "bootstrap.signal";
+export const RESTORE_SIGNAL = "restore.signal";
 /** Files of formats 2 and 3. */
 export const LMDB_FILE = "data.mdb";
 export const LMDB_LOCK_FILE = "lock.mdb";

@@ -102,7 +102,7 @@ export const CLUSTER_OPTIONS = [
     choices: ["yes", "no", "restore"],
     synonyms: { true: "yes", false: "no" },
     meaning:
-      "Whether a node with an empty data directory may start a new cluster. With no, it exits unless it is joining. With restore, the new cluster serves no keys until paxlock restore has completed. In production, choose no once every initial member has connected.",
+      "Whether a node with an empty data directory may start a new cluster. With no, it exits unless it is joining. With restore, the new cluster serves no keys until paxlock restore has completed. In production, choose no: an empty file bootstrap.signal or restore.signal in the data directory then overrides it once, and the node deletes that file.",
     danger:
       "If set to yes, nodes that lose their data while isolated can start a second cluster and grant the same locks again.",
   },
