@@ -1,17 +1,23 @@
 /** The commands of `paxlock`. The dispatcher and the help both read this table. */
 import {
   ABANDON_COMMAND,
+  APP_COMMAND,
+  APP_LIMITS,
   BACKUP_COMMAND,
   BREAK_COMMAND,
+  CALL_COMMAND,
+  CHECK_COMMAND,
   EXEC_COMMAND,
   HISTORY_COMMAND,
   IMPORT_COMMAND,
   INFO_COMMAND,
+  INIT_COMMAND,
   LOCAL_COMMAND,
   LOCKS_COMMAND,
   LOG_DUMP_COMMAND,
   MEMBER_COMMAND,
   MOVE_COMMAND,
+  PASSWORD_COMMAND,
   RESTORE_COMMAND,
   SPLIT_COMMAND,
   STATUS_COMMAND,
@@ -50,6 +56,21 @@ export const COMMANDS: readonly Command[] = [
     page: "server options",
   },
   {
+    name: "check",
+    summary: "Checks a node's configuration without starting the node.",
+    load: async () => (await import("./check.ts")).check,
+    needsPosix: true,
+    page: {
+      command: CHECK_COMMAND,
+      does: "checks a node's configuration without starting the node.",
+      usage: "paxlock check [--config file] [--serve-option value]...",
+      paragraphs: [
+        "Checks the options, the password file and the TLS files, that the peer certificate names this node's host, and that the node may use its data directory. The command opens no port and contacts no peer, so it also works while the node runs.",
+        "Exit codes: 0 the configuration is valid; 1 the node cannot use its data directory; 2 invalid option or file; 78 the node must not serve with its data directory.",
+      ],
+    },
+  },
+  {
     name: "local",
     summary: "Starts a three-node trial cluster on this machine, as npm start does.",
     load: async () => (await import("./local/local.ts")).local,
@@ -67,6 +88,58 @@ export const COMMANDS: readonly Command[] = [
     },
   },
   {
+    name: "init",
+    summary: "Writes the files of a secure cluster: paxlock init HOST HOST HOST.",
+    load: async () => (await import("./init/init.ts")).init,
+    needsPosix: true,
+    page: {
+      command: INIT_COMMAND,
+      does: "writes the files of a secure cluster, and keeps them up to date.",
+      usage:
+        "paxlock init HOST... [--option value]...\n" +
+        "       paxlock init --add HOST | --replace ID [HOST] | --remove ID\n" +
+        "       paxlock init --renew | --ca STEP | --restore [HOST]...",
+      paragraphs: [
+        "Writes one directory for each machine, with its configuration, certificate, systemd units and an install script, and the directories admin and prometheus. HOST is the IP address or name at which clients and other nodes reach a machine. The command contacts no machine, replaces no directory, and prints the next steps.",
+        "The other forms work on the same directories. They rewrite only the certificates and the lists of members, and keep your other changes. The directories of former nodes move to retired.",
+        "Exit codes: 0 success; 1 a directory exists, a file is missing or cannot be written, or a step of --ca is out of order; 2 invalid option.",
+      ],
+    },
+  },
+  {
+    name: "app",
+    summary: "Creates an application's tenant, user and agent: paxlock app create billing.",
+    load: async () => (await import("./init/app.ts")).app,
+    needsPosix: true,
+    page: {
+      command: APP_COMMAND,
+      does: "creates an application's tenant and user, and the files of its agent.",
+      usage: "paxlock app create NAME [--agent-port port] [--dir directory]",
+      paragraphs: [
+        `The tenant and the user are both called NAME. A new tenant gets the limits ${APP_LIMITS}, which TENANT SET changes. The directory app-NAME has the password, the agent's configuration and systemd unit, and an install script. The agent uses the addresses and the CA that this command uses.`,
+        "If the directory exists, it stays unchanged and a missing user gets its password, so you can repeat the command. An existing user is never changed.",
+        WHERE,
+        "Exit codes: 0 success; 1 the user exists with another password, a file cannot be written, or the server returned an error; 2 invalid option; 69 no node replied or had a majority; 130 interrupted.",
+      ],
+    },
+  },
+  {
+    name: "password",
+    summary: "Changes the password of the administrator, of prometheus or of an application.",
+    load: async () => (await import("./init/password.ts")).password,
+    needsPosix: true,
+    page: {
+      command: PASSWORD_COMMAND,
+      does: "changes a password that paxlock init or paxlock app has generated.",
+      usage: "paxlock password USER [--drop-old] [--dir directory]",
+      paragraphs: [
+        "USER is default for the administrator, prometheus, or an application's name. The command adds a new password to the user, and writes it to the generated directories. Install those again, and then repeat the command with --drop-old. Until then, both passwords work.",
+        WHERE,
+        "Exit codes: 0 success; 1 the user or its directory does not exist, their passwords differ, or the server returned an error; 2 invalid option; 69 no node replied or had a majority; 130 interrupted.",
+      ],
+    },
+  },
+  {
     name: "status",
     summary: "Shows the nodes, leaders and lag of a cluster. Exits with 1 if it is unhealthy.",
     load: async () => (await import("./admin/status.ts")).status,
@@ -79,6 +152,21 @@ export const COMMANDS: readonly Command[] = [
         "If the user may run PAXOS.GROUPS and PAXOS.MOVES and group 0 has a leader, the output also includes each group's state and number of hash slots, and the progress of active moves. The command connects to one node, which queries the others.",
         WHERE,
         "Exit codes: 0 healthy; 1 a group has no leader, or a node is down or does not reply (the reason is printed); 2 invalid option.",
+      ],
+    },
+  },
+  {
+    name: "call",
+    summary: "Sends any command to the cluster: paxlock call PAXOS.PREFER NODE 1.",
+    load: async () => (await import("./admin/call.ts")).call,
+    page: {
+      command: CALL_COMMAND,
+      does: "sends any command, and prints its reply.",
+      usage: "paxlock call [--option value]... [--] [COMMAND [ARGUMENT]...]",
+      paragraphs: [
+        "Put -- before a command if one of its arguments starts with a dash. Without a COMMAND, the commands are read from standard input, one per line and quoted as in a configuration file. This keeps passwords out of the process list. The first error ends the run, and no command is sent twice.",
+        WHERE,
+        "Exit codes: 0 success; 1 the server returned an error; 2 invalid option; 69 no node replied or had a majority.",
       ],
     },
   },

@@ -672,3 +672,132 @@ export const SPLIT_COMMAND = {
     },
   ],
 } as const satisfies OwnCommand;
+
+export const CHECK_COMMAND = { name: "check", options: [] } as const satisfies OwnCommand;
+
+export const CALL_TIMEOUT_MS = { default: 10_000, max: 86_400_000 } as const;
+
+export const CALL_COMMAND = {
+  name: "call",
+  operands: ["COMMAND"],
+  repeatsOperand: true,
+  hasOptionalOperands: true,
+  options: [
+    {
+      name: "timeout",
+      placeholder: "time",
+      meaning: "How long to wait for each reply. Raise it for a command that blocks.",
+      default: "10s",
+    },
+    ...NODE_OPTIONS,
+  ],
+} as const satisfies OwnCommand;
+
+// --- commands that generate files -------------------------------------------------------------------
+
+const GENERATED_DIR_OPTION = {
+  name: "dir",
+  placeholder: "directory",
+  meaning: "Directory that contains the generated directories.",
+  default: "the current directory",
+} as const satisfies OwnOption;
+
+/** The default ports of a generated cluster, by option. */
+export const INIT_PORTS = {
+  "tls-port": 6379,
+  "peer-port": 16379,
+  "sentinel-port": 26379,
+  "cluster-port": 7379,
+  "https-port": 8443,
+} as const;
+
+function initPort(name: keyof typeof INIT_PORTS, users: string): OwnOption {
+  const meaning = `Port of every node for ${users}.`;
+  return { name, placeholder: "port", meaning, default: String(INIT_PORTS[name]) };
+}
+
+export const INIT_COMMAND = {
+  name: "init",
+  rejectsServeOptions: true,
+  operands: ["HOST"],
+  repeatsOperand: true,
+  hasOptionalOperands: true,
+  options: [
+    GENERATED_DIR_OPTION,
+    { name: "add", meaning: "Writes the directory of a node that joins on HOST." },
+    {
+      name: "replace",
+      placeholder: "id",
+      meaning:
+        "Writes the directory of a node that replaces this one, on the same host or on HOST.",
+    },
+    { name: "remove", placeholder: "id", meaning: "Removes this node from the files." },
+    {
+      name: "restore",
+      meaning:
+        "Writes the nodes of a new cluster that waits for paxlock restore, on the same hosts or the given ones. The CA and the passwords stay the same.",
+    },
+    { name: "renew", meaning: "Issues a new certificate to every node." },
+    {
+      name: "ca",
+      placeholder: "add|switch|drop",
+      meaning:
+        "Replaces the CA in three steps: trusts a new CA, issues the certificates from it, and stops trusting the old one. Install the files after each step.",
+    },
+    {
+      name: "extra-hosts",
+      placeholder: "host,...",
+      meaning:
+        "Further addresses or names for every certificate, such as that of a load balancer. With --renew, it replaces the earlier list.",
+      repeats: true,
+    },
+    {
+      name: "cluster-id",
+      placeholder: "name",
+      meaning: "Name of the new cluster.",
+      default: "paxlock and a random suffix",
+    },
+    initPort("tls-port", "clients and agents"),
+    initPort("peer-port", "the other nodes"),
+    initPort("sentinel-port", "Sentinel clients"),
+    initPort("cluster-port", "Cluster clients"),
+    initPort("https-port", "the dashboard, the metrics and the HTTP API"),
+  ],
+} as const satisfies OwnCommand;
+
+export const APP_AGENT_PORT = 6379;
+
+/**
+ * The limits of a new application. They bound its memory. There is no `LEASE`, because several libraries need keys
+ * without an expiry, and no `RATE`, because tenants get fair shares without one.
+ */
+export const APP_LIMITS = "LOCKS 100000 WAITERS 10000 BYTES 67108864";
+
+export const APP_COMMAND = {
+  name: "app",
+  operands: ["ACTION", "NAME"],
+  hasOptionalOperands: true,
+  options: [
+    GENERATED_DIR_OPTION,
+    {
+      name: "agent-port",
+      placeholder: "port",
+      meaning: "Port on which the agent listens. Agents on one machine need different ports.",
+      default: String(APP_AGENT_PORT),
+    },
+    ...NODE_OPTIONS,
+  ],
+} as const satisfies OwnCommand;
+
+export const PASSWORD_COMMAND = {
+  name: "password",
+  operands: ["USER"],
+  options: [
+    GENERATED_DIR_OPTION,
+    {
+      name: "drop-old",
+      meaning: "Removes all passwords of the user but the one in its directory.",
+    },
+    ...NODE_OPTIONS,
+  ],
+} as const satisfies OwnCommand;

@@ -6,7 +6,6 @@ import type { Settings } from "../config/settings.ts";
 import type { HttpServer } from "../http/http-server.ts";
 import type { Server } from "../server/server.ts";
 import { loadClientTls, type ClientTls } from "../transport/tls.ts";
-import type { Logger } from "./log.ts";
 import { plaintextWarning } from "./plaintext-warning.ts";
 import { listenError, StartError } from "./start-error.ts";
 
@@ -84,7 +83,10 @@ export function otherPorts(configuration: Configuration): (readonly [string, num
 }
 
 /** Loads the certificate for client connections. Returns null if no port uses TLS. */
-export function loadTls(configuration: Configuration, log: Logger): ClientTls | null {
+export function loadTls(
+  configuration: Configuration,
+  log: { warn(line: string): void },
+): ClientTls | null {
   const { tlsPort, tlsFiles, tlsAuthClients, tlsCluster, peers, peerTls } = configuration;
   const { httpsPort, httpsAuthClients } = configuration;
   const plaintext = plaintextWarning(configuration);

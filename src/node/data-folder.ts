@@ -34,7 +34,7 @@ export async function openDataFolder(
   configuration: Configuration,
   told: Pick<StorageOptions, "onFatal" | "onKill" | "onReport">,
 ): Promise<DataFolder> {
-  const { directory, clusterId, nodeId, groups, peers, join, given } = configuration;
+  const { directory, clusterId, nodeId, groups, peers, join } = configuration;
   try {
     return await openStorage({
       directory,
@@ -46,11 +46,7 @@ export async function openDataFolder(
         incarnation: randomBytes(16).toString("hex"),
         initialMembers: join ? "" : formatPeers(peers),
       },
-      expect: {
-        ...(clusterId === "" ? {} : { clusterId }),
-        ...(given.has("node-id") ? { nodeId } : {}),
-        ...(given.has("groups") ? { groups } : {}),
-      },
+      expect: expectedIdentity(configuration),
       initialMembersIfUnused: (stored) => correctedMembers(configuration, stored),
       ...told,
     });
@@ -67,6 +63,20 @@ function correctedMembers({ peers, join }: Configuration, stored: FolderMeta): s
   const isListed = peers.some(({ id }) => id === stored.nodeId);
   if (stored.initialMembers === "" || !isListed) return stored.initialMembers;
   return join ? "" : formatPeers(peers);
+}
+
+/** Returns the explicit options that an existing directory must match. */
+export function expectedIdentity({
+  clusterId,
+  nodeId,
+  groups,
+  given,
+}: Configuration): NonNullable<StorageOptions["expect"]> {
+  return {
+    ...(clusterId === "" ? {} : { clusterId }),
+    ...(given.has("node-id") ? { nodeId } : {}),
+    ...(given.has("groups") ? { groups } : {}),
+  };
 }
 
 /** Converts a storage error into a {@link StartError}. Returns other errors unchanged. */

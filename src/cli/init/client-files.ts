@@ -1,0 +1,126 @@
+/** The texts of the directories of the cluster's clients: the administrator, Prometheus and applications. */
+import { createHash, randomBytes } from "node:crypto";
+import { addressesOn, type Cluster } from "./cluster.ts";
+import type { Files } from "./directory.ts";
+import { installChecks, installFiles, SANDBOX } from "./systemd.ts";
+
+export const ADMIN_CONF = "paxlock.conf";
+export const AGENT_CONF = "agent.conf";
+export const SCRAPE_FILE = "scrape.yaml";
+
+/** The name of both the user and its directory. */
+export const PROMETHEUS = "prometheus";
+
+export const APP_NAME = "[A-Za-z0-9][A-Za-z0-9_-]{0,63}";
+
+export function appDirectory(name: string): string {
+  return `app-${name}`;
+}
+
+export function newPassword(): string {
+  return randomBytes(24).toString("hex");
+}
+
+/** Returns the ACL rule that adds a password without revealing it. */
+export function passwordRule(password: string): string {
+  return `#${createHash("sha256").update(password).digest("hex")}`;
+}
+
+/** Returns the files of a user's directory that depend on its password. */
+export function passwordFiles(user: string, password: string): Files {
+  const files = { password: `${password}\n` };
+  if (user !== PROMETHEUS) return files;
+  const command = `# Creates a user that can read the metrics, but no keys. Run: paxlock call < create-user.txt
+ACL SETUSER ${PROMETHEUS} reset on ${passwordRule(password)} +info
+`;
+  return { ...files, "create-user.txt": command };
+}
+
+export function addressLine(cluster: Cluster): string {
+  return `address ${addressesOn(cluster, "tls-port")
+    .map((address) => `rediss://${address}`)
+    .join(",")}`;
+}
+
+export function adminConfiguration(cluster: Cluster): string {
+  return `# Connects paxlock to the cluster as the administrator. Name this file in --config or PAXLOCK_CONFIG.
+paths-relative-to config-file
+${addressLine(cluster)}
+tls-ca-cert-file ca.pem
+requirepass-file password
+`;
+}
+
+export function targetsLine(cluster: Cluster): string {
+  return `- targets: ${JSON.stringify(addressesOn(cluster, "https-port"))}`;
+}
+
+export function scrapeConfiguration(cluster: Cluster): string {
+  return `# List this file under scrape_config_files in prometheus.yml. Its paths start at its own directory.
+scrape_configs:
+  # The alert rules select the jobs whose names start with "paxlock".
+  - job_name: ${cluster.id.startsWith("paxlock") ? "" : "paxlock-"}${cluster.id}
+    scrape_interval: 15s
+    scheme: https
+    tls_config: { ca_file: ca.pem }
+    basic_auth: { username: ${PROMETHEUS}, password_file: password }
+    static_configs:
+      ${targetsLine(cluster)}
+`;
+}
+
+export interface Application {
+  readonly name: string;
+  readonly password: string;
+  /** The nodes, as `--address` takes them. */
+  readonly addresses: readonly string[];
+  /** The trusted CAs, or null for the system's, or without TLS. */
+  readonly ca: string | null;
+  readonly agentPort: number;
+}
+
+export function appFiles({ name, password, addresses, ca, agentPort }: Application): Files {
+  const service = `paxlock-agent-${name}.service`;
+  const target = `/etc/paxlock-agent-${name}`;
+  const secrets = { ...passwordFiles(name, password), ...(ca !== null && { "ca.pem": ca }) };
+  const configuration = `# The agent of the application ${name}. "paxlock help agent" explains the options.
+paths-relative-to config-file
+
+# The application connects to this port on localhost, without TLS or a password.
+port ${agentPort}
+
+# The agent logs in to the cluster for the application.
+address ${addresses.join(",")}
+${ca === null ? "" : "tls-ca-cert-file ca.pem\n"}user ${name}
+requirepass-file password
+`;
+  const unit = `[Unit]
+Description=Paxlock agent of ${name}
+After=network.target
+StartLimitIntervalSec=0
+
+[Service]
+ExecStart=paxlock agent --config ${target}/${AGENT_CONF}
+User=paxlock-agent
+Restart=on-failure
+RestartSec=1
+TimeoutStopSec=30
+LimitNOFILE=20000
+
+${SANDBOX}
+
+[Install]
+WantedBy=multi-user.target
+`;
+  const install = `#!/bin/sh
+# Installs and starts the agent of ${name}. Run it again to install changed files; it does not restart the agent.
+${installChecks(target, AGENT_CONF)}
+
+${installFiles("paxlock-agent", AGENT_CONF, Object.keys(secrets))}
+install -m 644 -t /etc/systemd/system ${service}
+systemctl daemon-reload
+systemctl enable --now ${service}
+echo "Installed the agent of ${name}. Delete $PWD, which contains a password."
+`;
+  return { ...secrets, [AGENT_CONF]: configuration, [service]: unit, "install.sh": install };
+}

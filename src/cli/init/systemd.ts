@@ -1,0 +1,57 @@
+/** The parts that the units and install scripts of nodes and agents share. */
+
+export const SANDBOX = `# The sandbox. Do not add MemoryDenyWriteExecute, because Node.js compiles code at run time.
+UMask=0077
+NoNewPrivileges=yes
+CapabilityBoundingSet=
+ProtectSystem=strict
+ProtectHome=yes
+PrivateTmp=yes
+PrivateDevices=yes
+ProtectClock=yes
+ProtectControlGroups=yes
+ProtectHostname=yes
+ProtectKernelLogs=yes
+ProtectKernelModules=yes
+ProtectKernelTunables=yes
+ProtectProc=invisible
+LockPersonality=yes
+RestrictAddressFamilies=AF_INET AF_INET6 AF_UNIX AF_NETLINK
+RestrictNamespaces=yes
+RestrictRealtime=yes
+RestrictSUIDSGID=yes
+SystemCallArchitectures=native
+SystemCallFilter=@system-service
+SystemCallErrorNumber=EPERM`;
+
+/** The start of an install script. It changes nothing on the machine. */
+export function installChecks(target: string, configuration: string): string {
+  return `set -eu
+cd "$(dirname "$0")"
+fail() { echo "install.sh: $*" >&2; exit 1; }
+[ "$(id -u)" = 0 ] || fail "run this script as root"
+
+# systemd looks for programs only in these directories.
+PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+paxlock --version >/dev/null || fail "install node and paxlock in /usr/local/bin or /usr/bin"
+
+target=${target}
+if [ -e $target/${configuration} ] && ! cmp -s $target/${configuration} $target/.as-installed &&
+  ! cmp -s $target/${configuration} ${configuration}; then
+  fail "$target/${configuration} was edited on this machine; copy the changes to this directory's ${configuration}, and delete the edited file"
+fi`;
+}
+
+/** The lines of an install script that create the service's user, and copy files that only root and it can read. */
+export function installFiles(
+  user: string,
+  configuration: string,
+  others: readonly string[],
+): string {
+  return `id ${user} >/dev/null 2>&1 ||
+  useradd --system --user-group --no-create-home --home-dir /nonexistent --shell /usr/sbin/nologin ${user}
+group=$(id -g ${user})
+install -d -g "$group" -m 750 $target
+install -C -g "$group" -m 640 -t $target ${[configuration, ...others].join(" ")}
+install -m 600 ${configuration} $target/.as-installed`;
+}

@@ -1,0 +1,40 @@
+/** Reads and changes a cluster's users, for the commands that keep their passwords in generated directories. */
+import type { ClientReply } from "../../resp/reply-parser.ts";
+import { withCluster } from "../connection/cluster-client.ts";
+import type { NodeAddress } from "../connection/node-client.ts";
+import { follow } from "../connection/retry.ts";
+import { passwordRule } from "./client-files.ts";
+import type { Directory } from "./directory.ts";
+
+const RETRY_PAUSE_MS = 250;
+
+/** Sends a command, and rejects if it fails. */
+export type Request = (...words: readonly string[]) => Promise<ClientReply>;
+
+/** Runs `use`, which must be idempotent, and repeats it while the cluster is starting or has no leader. */
+export function withRequests(
+  address: NodeAddress,
+  use: (request: Request) => Promise<void>,
+): Promise<void> {
+  const schedule = { pauseMs: RETRY_PAUSE_MS, hint: "run the command again" };
+  return withCluster(address, async (cluster) => {
+    const steps = async (): Promise<void> => use(async (...words) => cluster.request(...words));
+    return follow(steps, schedule);
+  });
+}
+
+/** Returns whether the user accepts the password, or null if there is no such user. */
+export async function acceptsPassword(
+  request: Request,
+  user: string,
+  password: string,
+): Promise<boolean | null> {
+  const reply = await request("ACL", "GETUSER", user);
+  if (!Array.isArray(reply)) return null;
+  const hashes: unknown = reply[reply.indexOf("passwords") + 1];
+  return Array.isArray(hashes) && hashes.includes(passwordRule(password).slice(1));
+}
+
+export function readPassword(directory: Directory, name: string): string {
+  return directory.read(`${name}/password`).replace(/\r?\n$/, "");
+}
