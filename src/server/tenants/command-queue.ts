@@ -12,7 +12,7 @@ import type { Clock, Scheduler } from "../../base/ports.ts";
 import { FairQueue } from "./fair-queue.ts";
 import type { Flow, Flows } from "./flows.ts";
 import type { MeasuredWork } from "./measured-work.ts";
-import { NEGLIGIBLE_MS } from "./measured-work.ts";
+import { FIRST_RUN, NEGLIGIBLE_MS } from "./measured-work.ts";
 
 /** The unanswered work per queue while several flows are active. A command with more work is long. */
 export const SHARED_WINDOW_MS: Millis = 10;
@@ -143,9 +143,17 @@ export class CommandQueue {
     this.#serveSoon();
   }
 
-  #estimate({ flow, db, kind, isScript, bytes }: Command): Millis {
-    const ownMs = flow.estimates.get(kind) ?? (isScript ? (flow.newScriptMs ?? NEW_SCRIPT_MS) : 0);
-    return COMMAND_MS + bytes / BYTES_PER_MS + Math.max(ownMs, this.#measured.of(db, kind));
+  #estimate(command: Command): Millis {
+    const { db, kind, bytes } = command;
+    const workMs = Math.max(this.#ownEstimate(command), this.#measured.of(db, kind));
+    return COMMAND_MS + bytes / BYTES_PER_MS + workMs;
+  }
+
+  /** A flow that generates a new script for each call is trusted only while such scripts are cheap. */
+  #ownEstimate({ flow, db, kind, isScript }: Command): Millis {
+    const knownMs = flow.estimates.get(kind);
+    if (knownMs !== undefined || !isScript) return knownMs ?? 0;
+    return (this.#measured.of(db, FIRST_RUN) > 0 ? null : flow.newScriptMs) ?? NEW_SCRIPT_MS;
   }
 
   #windowOf({ flow, db, kind, isScript }: Command, estimateMs: Millis): Window {
@@ -174,11 +182,11 @@ export class CommandQueue {
     const workMs = COMMAND_MS + bytes / BYTES_PER_MS + ownMs;
     flow.workMs += workMs;
     // An estimate falls gradually, because a peer's measurement can arrive after the reply.
-    const knownMs = flow.estimates.get(kind);
-    const beforeMs = knownMs ?? (isScript ? (flow.newScriptMs ?? NEW_SCRIPT_MS) : 0);
-    const nextMs = Math.max(ownMs, beforeMs / 2);
-    if (knownMs === undefined && flow.estimates.size >= SCRIPTS_KNOWN_MAX) flow.estimates.clear();
-    if (knownMs === undefined && isScript) flow.newScriptMs = nextMs;
+    const nextMs = Math.max(ownMs, this.#ownEstimate(running.command) / 2);
+    if (!flow.estimates.has(kind)) {
+      if (flow.estimates.size >= SCRIPTS_KNOWN_MAX) flow.estimates.clear();
+      if (isScript) flow.newScriptMs = nextMs;
+    }
     flow.estimates.set(kind, nextMs);
     if (workMs > SHARED_WINDOW_MS) {
       const pauseMs = Math.min(PAUSE_FACTOR * this.#flows.nodesOf(flow) * workMs, PAUSE_MS_MAX);

@@ -8,6 +8,10 @@ import { SCRIPTS_KNOWN_MAX } from "../../base/limits.ts";
 /** Less work than this is not recorded, and a flow that is alone need not account for it. */
 export const NEGLIGIBLE_MS: Millis = 0.1;
 
+/** The kind that stands for the first run of any script, if that run was expensive. */
+export const FIRST_RUN = "first-run";
+const FIRST_RUN_MS_LEAST: Millis = 10;
+
 /** The steps that a replica runs in about a millisecond. */
 const STEPS_PER_MS = 200_000;
 
@@ -15,9 +19,10 @@ const STEPS_PER_MS = 200_000;
 const WEIGHT = 1 / 4;
 
 const KEPT_SECONDS = 10;
-const REPORTED_MS_LEAST: Millis = 1;
+/** More work than this is reported at once, and less with the next regular report. */
+const URGENT_MS: Millis = 1;
 const REPORTED_KINDS_MAX = 64;
-const REPORTED_WORK = /\bwork:(\d+):(\S+)=(\d+)/g;
+const REPORTED_WORK = /\bwork:(\d+):(\S+)=([\d.]+)/g;
 
 interface Measurement {
   /** The highest average that a peer reports. */
@@ -42,6 +47,8 @@ export class MeasuredWork {
     const tookMs = steps > 0 ? steps / STEPS_PER_MS : ms;
     const found = this.#kinds.get(kind)?.get(db);
     if (found === undefined && tookMs <= NEGLIGIBLE_MS) return false;
+    if (found === undefined && steps > 0 && tookMs > FIRST_RUN_MS_LEAST && kind !== FIRST_RUN)
+      this.record(db, FIRST_RUN, steps, ms);
     const measurement = found ?? this.#add(db, kind);
     const { averageMs: oldMs, lastMs } = measurement;
     // One slow run may be a garbage collection or cold code.
@@ -49,7 +56,7 @@ export class MeasuredWork {
     measurement.averageMs = oldMs === 0 ? workMs : oldMs + WEIGHT * (workMs - oldMs);
     measurement.lastMs = tookMs;
     measurement.idleSeconds = 0;
-    return measurement.averageMs > Math.max(REPORTED_MS_LEAST, 2 * oldMs);
+    return measurement.averageMs > Math.max(URGENT_MS, 2 * oldMs);
   }
 
   /** Call this once per second. */
@@ -63,15 +70,15 @@ export class MeasuredWork {
     }
   }
 
-  /** Encodes the most expensive kinds, as words that older releases ignore: `work:34:scan=12`. */
+  /** Encodes the most expensive kinds, as words that older releases ignore: `work:34:scan=12.50`. */
   report(): string[] {
     return this.#all()
-      .filter(({ measurement }) => measurement.averageMs > REPORTED_MS_LEAST)
+      .filter(({ measurement }) => measurement.averageMs > NEGLIGIBLE_MS)
       .sort((one, other) => other.measurement.averageMs - one.measurement.averageMs)
       .slice(0, REPORTED_KINDS_MAX)
       .map(
         ({ db, kind, measurement }) =>
-          `work:${db}:${encodeURIComponent(kind)}=${Math.round(measurement.averageMs)}`,
+          `work:${db}:${encodeURIComponent(kind)}=${measurement.averageMs.toFixed(2)}`,
       );
   }
 
