@@ -1598,4 +1598,25 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "const windowBytes = WINDOW_BYTES_MAX;",
     flags: ["--lasting=snapshot"],
   },
+  {
+    title: "the fair queue charges per command instead of per work",
+    file: "server/tenants/command-queue.ts",
+    find: "window.queue.charge(flow, estimateMs);",
+    replace: "window.queue.charge(flow, 1);",
+    scenario: { file: "sim/fair-queue.long.ts", title: "equal work" },
+  },
+  {
+    title: "a flow that is alone pauses after a long command",
+    file: "server/tenants/command-queue.ts",
+    find: "if (isShared && nowMs <",
+    replace: "if (nowMs <",
+    scenario: { file: "sim/fair-queue.long.ts", title: "is alone" },
+  },
+  {
+    title: "commands for a failed group fill the window of every flow",
+    file: "server/tenants/command-queue.ts",
+    find: "?? 0) < RESERVED_MS) return true;",
+    replace: "?? 0) < 0) return true;",
+    scenario: { file: "sim/fair-queue.long.ts", title: "failed group" },
+  },
 ];

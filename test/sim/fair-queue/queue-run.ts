@@ -1,0 +1,155 @@
+/**
+ * Runs the production `TenantTraffic` of several nodes in front of one simulated log, in virtual time. The log runs
+ * commands in arrival order. Reports between the nodes are late, some commands get no reply for seconds, and clients leave.
+ */
+import { FIRST_TENANT_DATABASE } from "../../../src/base/limits.ts";
+import { Prng } from "../../../src/base/prng.ts";
+import type { Plan } from "../../../src/commands/plan.ts";
+import type { Connection } from "../../../src/server/connection.ts";
+import { TenantTraffic } from "../../../src/server/tenants/tenant-traffic.ts";
+import { EventQueue } from "../event-queue.ts";
+
+/** The clients of one flow. Each sends its next command when it has the reply to the last one. */
+export interface Load {
+  /** A number is a tenant, and a string is a user without a tenant. */
+  readonly flow: number | string;
+  readonly clients: number;
+  /** The true work of each command. */
+  readonly workMs: number;
+  /** @default 0 */
+  readonly thinkMs?: number;
+  /** True if every command is another script. */
+  readonly isUnique?: boolean;
+  /** From this time on, the commands go to a failed group and time out. */
+  readonly stuckFromMs?: number;
+}
+
+export interface Sent {
+  readonly load: Load;
+  readonly node: number;
+  readonly sentMs: number;
+  startedMs: number;
+  answeredMs: number;
+  /** When the client gave up before the command started. */
+  leftMs: number;
+}
+
+export interface Shape {
+  readonly nodes: number;
+  readonly roundTripMs: number;
+  readonly durationMs: number;
+  readonly loads: readonly Load[];
+}
+
+const STEPS_PER_MS = 200_000;
+const TIMEOUT_MS = 5_000;
+
+export class QueueRun {
+  readonly sent: Sent[] = [];
+  readonly shape: Shape;
+  readonly nodes: readonly TenantTraffic[];
+  readonly #events = new EventQueue();
+  readonly #random: Prng;
+  readonly #reports: { text: string; atMs: number }[];
+  #logFreeAtMs = 0;
+
+  constructor(shape: Shape, seed: string) {
+    this.shape = shape;
+    this.#random = new Prng(seed);
+    this.#reports = Array.from({ length: shape.nodes }, () => ({ text: "", atMs: 0 }));
+    this.nodes = this.#reports.map((_, self) => this.#startNode(self));
+    for (const [index, load] of shape.loads.entries()) {
+      for (let client = 0; client < load.clients; client += 1)
+        this.#in(this.#random.below(20), () => this.#send(index, client % shape.nodes));
+    }
+    const isOpen = ({ answeredMs, leftMs }: Sent): boolean =>
+      Math.min(answeredMs, leftMs) === Infinity;
+    let endMs = shape.durationMs;
+    do this.#events.runUntil(1_000 * (endMs += 1_000));
+    while (endMs < shape.durationMs + 120_000 && this.sent.some(isOpen));
+  }
+
+  #in(ms: number, run: () => void): void {
+    this.#events.in(Math.round(1_000 * ms), run);
+  }
+
+  #startNode(self: number): TenantTraffic {
+    const events = this.#events;
+    const after = (ms: number, run: () => void): (() => void) => {
+      const event = events.in(1_000 * ms, run);
+      return () => events.cancel(event);
+    };
+    const traffic = new TenantTraffic({
+      clock: { monotonicMs: () => events.nowMs },
+      scheduler: { after, defer: (run) => this.#in(0.05, run) },
+      detectPause: () => undefined,
+    });
+    const tell = (): void => {
+      const text = traffic.report();
+      this.#in(this.shape.roundTripMs, () => (this.#reports[self] = { text, atMs: events.nowMs }));
+    };
+    const reports = (): { text: string; ageMs: number }[] =>
+      this.#reports.flatMap(({ text, atMs }, node) =>
+        node === self ? [] : { text, ageMs: events.nowMs - atMs },
+      );
+    traffic.peers = { reports, tell };
+    const sweep = (): void => {
+      traffic.sweep(events.nowMs);
+      tell();
+      this.#in(1_000, sweep);
+    };
+    this.#in(1_000, sweep);
+    return traffic;
+  }
+
+  #send(index: number, node: number): void {
+    const [load, traffic] = [this.shape.loads[index], this.nodes[node]];
+    const { nowMs } = this.#events;
+    if (load === undefined || traffic === undefined || nowMs >= this.shape.durationMs) return;
+    const times = { sentMs: nowMs, startedMs: Infinity, answeredMs: Infinity, leftMs: Infinity };
+    const sent = { load, node, ...times };
+    const sha = `${index}-${load.isUnique === true ? this.sent.length : 0}`;
+    this.sent.push(sent);
+    const db = typeof load.flow === "number" ? FIRST_TENANT_DATABASE + load.flow : 0;
+    const lifecycle = { isClosed: false, isEnding: false };
+    const input = {
+      commandBytes: 0,
+      isReadFirst: false,
+      holdBack: (command: () => void) => (input.release = command),
+      release: (): void => undefined,
+    };
+    const session = { db, user: String(load.flow), usesData: true, lastCommand: "eval" };
+    const connection = { session, input, lifecycle, commandAtMs: nowMs } as unknown as Connection;
+    const next = (): void => this.#in(load.thinkMs ?? 0, () => this.#send(index, node));
+    const start = (): void => {
+      sent.startedMs = this.#events.nowMs;
+      this.#execute(load, { db, sha }, () => {
+        sent.answeredMs = this.#events.nowMs;
+        connection.started?.finish(0);
+        next();
+      });
+    };
+    const verdict = traffic.admit({ kind: "script", sha, body: "" } as Plan, connection);
+    if (typeof verdict !== "function") return start();
+    verdict(start);
+    if (!this.#random.chance(1, 100)) return;
+    this.#in(this.#random.below(50), () => {
+      if (sent.startedMs !== Infinity) return;
+      lifecycle.isClosed = true;
+      sent.leftMs = this.#events.nowMs;
+      next();
+    });
+  }
+
+  /** Only the first node has a replica, so the others depend on its reports. */
+  #execute(load: Load, { db, sha }: { db: number; sha: string }, answered: () => void): void {
+    if (this.#events.nowMs >= (load.stuckFromMs ?? Infinity)) return this.#in(TIMEOUT_MS, answered);
+    const { nowMs } = this.#events;
+    const oneWayMs = this.shape.roundTripMs / 2;
+    this.#logFreeAtMs = Math.max(this.#logFreeAtMs, nowMs + oneWayMs) + load.workMs;
+    this.#in(this.#logFreeAtMs - nowMs, () => {
+      this.nodes[0]?.measured(db, sha, STEPS_PER_MS * load.workMs, 0);
+      this.#in(oneWayMs, answered);
+    });
+  }
+}
