@@ -144,8 +144,17 @@ const ticketState = object(
   { ...place, token: text, holds: number },
 );
 
-const usage = { name: text, rate: number, locks: number, waiters: number, bytes: number };
-const limits = object("TenantLimits", { ...usage, lease: number });
+const resources = { name: text, rate: number, locks: number, waiters: number, bytes: number };
+const usage = {
+  ...resources,
+  workMs: { ...number, description: "The estimated work in the last second" },
+  queued: { ...number, description: "The commands that are waiting to start" },
+  waitedMs: {
+    ...number,
+    description: "The total wait of the commands that started in the last second",
+  },
+};
+const limits = object("TenantLimits", { ...resources, lease: number });
 
 export const tenants = ofCommand({
   200: said(

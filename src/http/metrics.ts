@@ -2,7 +2,7 @@
  * The node's Prometheus metrics.
  *
  * Most values are read at scrape time. Command latencies and lock events are counted as they happen, starting
- * with the first scrape. Labels are limited to groups, nodes, databases, tenants and known command names, which
+ * with the first scrape. Labels are limited to groups, nodes, databases, tenants, users and known command names, which
  * keeps cardinality low.
  */
 import type { HistoryStatus, SinkStatus } from "../base/history-sink.ts";
@@ -12,7 +12,7 @@ import type { GroupId } from "../base/ids.ts";
 import type { CertificateStatus } from "../base/tls-settings.ts";
 import type { MemberNode } from "../admin/status.ts";
 import type { ServerPort } from "../commands/server-port.ts";
-import type { GroupStatistics } from "../commands/statistics.ts";
+import type { FlowStatistics, GroupStatistics } from "../commands/statistics.ts";
 import { totalKeys } from "../commands/statistics.ts";
 import { ALL } from "../commands/table.ts";
 import { usageByLimit } from "../commands/access/tenant.ts";
@@ -41,6 +41,7 @@ const LABELS = [
   "group",
   "db",
   "tenant",
+  "user",
   "resource",
   "sink",
   "peer",
@@ -314,6 +315,21 @@ const ROWS: readonly Row[] = [
     read: tenants((limit) => limit),
   },
   {
+    name: "paxlock_queue_work_seconds_total",
+    help: "Estimated work that each tenant, and each user without a tenant, has caused through this node",
+    read: flows(({ workMs }) => workMs / 1000),
+  },
+  {
+    name: "paxlock_queue_commands",
+    help: "Commands that are waiting to start on this node, per tenant or user",
+    read: flows(({ queued }) => queued),
+  },
+  {
+    name: "paxlock_queue_wait_seconds_total",
+    help: "Time for which commands have waited to start on this node, per tenant or user",
+    read: flows(({ waitedMs }) => waitedMs / 1000),
+  },
+  {
     name: "paxlock_connections",
     help: "Clients connected to this node",
     read: (server) => [[[...server.sessions()].length]],
@@ -542,6 +558,11 @@ function tenants(measure: (limit: number | null, used: number) => number | null)
         return value === null ? [] : [[value, { tenant, resource }]];
       }),
     );
+}
+
+/** Produces one sample per flow of the fair queue. */
+function flows(measure: (flow: FlowStatistics) => number): Row["read"] {
+  return (server) => server.tenants.flows().map(([owner, flow]) => [measure(flow), owner]);
 }
 
 /** Counts the keys of each database. Database 0 is reported even when it is empty. */

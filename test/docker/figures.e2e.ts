@@ -128,6 +128,10 @@ async function useLocks(paxlock: Paxlock): Promise<void> {
     await paxlock.client(),
   ];
   await client.call("TENANT", "SET", "orders", "LOCKS", 10);
+  await client.call("ACL", "SETUSER", "app", "on", ">x", "~*", "+@all", "tenant=orders");
+  const app = await paxlock.client();
+  await app.call("AUTH", "app", "x");
+  await app.call("GET", "job");
   await client.call("LOCK.ACQUIRE", "job", "one", 60_000);
   await client.call("LOCK.RENEW", "job", "one", 60_000);
   const waiting = other.call("LOCK.ACQUIRE", "job", "two", 60_000, "WAIT", 30_000);

@@ -100,6 +100,13 @@ suite(
         assert.is(sample(text, `paxlock_tenant_limit${labels("rate")}`), 100);
         assert.ok(sample(text, `paxlock_tenant_used${labels("bytes")}`) > 0);
         assert.not.match(text, `paxlock_tenant_limit${labels("bytes")}`);
+        const flow = '{tenant="a\\"b\\\\n{c}"}';
+        assert.ok(sample(text, `paxlock_queue_work_seconds_total${flow}`) > 0);
+        assert.is(sample(text, `paxlock_queue_commands${flow}`), 0);
+        assert.match(
+          JSON.stringify(await client.call("TENANT", "USAGE", name)),
+          /"work-ms",\d+,"queued",0,"waited-ms",0/,
+        );
 
         await client.call("ACL", "DELUSER", "ann");
         await client.call("TENANT", "DEL", name);

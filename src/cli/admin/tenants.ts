@@ -68,9 +68,11 @@ function text(limits: readonly Fields[], uses: readonly Fields[]): string {
     return [
       shown(String(of.get("name"))),
       ...["rate", "locks", "waiters", "bytes"].map(cell),
+      ...["work-ms", "queued", "waited-ms"].map(cell),
       lease === 0 ? "" : formatDuration(lease),
     ];
   });
-  const head = ["tenant", "requests/s", "locks", "waiters", "bytes", "longest lease"];
+  const head = ["tenant", "requests/s", "locks", "waiters", "bytes"];
+  head.push("work ms/s", "queued", "waited ms/s", "longest lease");
   return [...table(head, rows), ""].join("\n");
 }

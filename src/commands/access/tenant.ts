@@ -211,7 +211,13 @@ export function usageByLimit(
 }
 
 export function usageReply(name: string, record: TenantRecord, server: ServerPort): MapReply {
-  return { kind: "map", entries: [["name", name], ...usageByLimit(record, server)] };
+  const { workMs, queued, waitedMs } = server.tenants.usage(databaseOf(record));
+  const load = [
+    ["work-ms", workMs],
+    ["queued", queued],
+    ["waited-ms", waitedMs],
+  ] as const;
+  return { kind: "map", entries: [["name", name], ...usageByLimit(record, server), ...load] };
 }
 
 /** Reports all tenants, or the named one, with a linearizable read of group 0. */
@@ -318,7 +324,8 @@ export const tenantSpec = {
       ...ofAdmins,
       name: "tenant|usage",
       arity: -2,
-      summary: "Returns the requests per second, locks, waiters and bytes that tenants use",
+      summary:
+        "Returns the requests per second, locks, waiters and bytes that tenants use, and their load in the fair queue",
       arguments: [{ ...NAME, optional: true }],
       plan: ([, , name, ...rest], _, server) =>
         rest.length > 0

@@ -229,7 +229,7 @@ suite("http/dashboard: recurring problems", (test) => {
     const refresh = (second: number, rate: number): string => {
       seen = withRecent(
         seen,
-        tenantProblems({ limits, usage: { ...limits, rate } }),
+        tenantProblems({ limits, usage: { ...limits, rate, workMs: 0, queued: 0, waitedMs: 0 } }),
         START_MS + 1_000 * second,
       );
       return seen

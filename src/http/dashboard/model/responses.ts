@@ -75,7 +75,7 @@ export interface LockPage {
   readonly examined: number;
 }
 
-export interface Usage {
+export interface Resources {
   readonly name: string;
   readonly rate: number;
   readonly locks: number;
@@ -83,8 +83,15 @@ export interface Usage {
   readonly bytes: number;
 }
 
+/** The times cover the last second. */
+export interface Usage extends Resources {
+  readonly workMs: number;
+  readonly queued: number;
+  readonly waitedMs: number;
+}
+
 /** 0 means no limit. */
-export interface Limits extends Usage {
+export interface Limits extends Resources {
   readonly lease: number;
 }
 

@@ -1,7 +1,7 @@
 /** The Tenants view: each tenant's usage against its limits, with the tenant closest to a limit first. */
 import type { VNode } from "preact";
 import type { Context } from "../context.ts";
-import { duration } from "../model/format.ts";
+import { count, duration } from "../model/format.ts";
 import { RESOURCES, severityOf } from "../model/problems.ts";
 import type { Tenant } from "../model/responses.ts";
 import { Card } from "../parts/card.tsx";
@@ -73,6 +73,16 @@ export function TenantsPage({
                   ),
                 },
                 ...USAGE_COLUMNS,
+                { title: "Work", cell: ({ usage }) => `${count(usage.workMs)} ms/s` },
+                {
+                  title: "Queue",
+                  cell: ({ usage }) => (
+                    <>
+                      {count(usage.queued)}
+                      <div class="muted">waited {count(usage.waitedMs)} ms/s</div>
+                    </>
+                  ),
+                },
                 {
                   title: "Longest lease",
                   cell: ({ limits }) =>
