@@ -94,7 +94,8 @@ suite(
         const taken = (await Promise.all(floods)).reduce((total, one) => total + one, 0);
 
         // A stall lowers the count, so only virtual time can show that a tenant gets all of its rate.
-        const allowed = (RATE * (performance.now() - startMs)) / 1000;
+        // The bucket starts with one second's requests.
+        const allowed = RATE + (RATE * (performance.now() - startMs)) / 1000;
         assert.ok(taken > RATE && taken <= 1.05 * allowed, `${taken} of ${allowed} were taken`);
         assert.ok(pairs > 50, `${pairs} pairs of the other one`);
         const times = `p99 of its pairs ${p99Ms.toFixed(1)} ms, before the flood ${calm.p99Ms.toFixed(1)} ms`;
