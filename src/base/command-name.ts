@@ -19,3 +19,16 @@ export interface CommandName {
 }
 
 export const STREAM_ID_BYTES = 16;
+
+/** True if the name can be encoded. Its numbers come from an agent, which may be faulty. */
+export function isValidName(name: CommandName): boolean {
+  const { stream, offset, stamp, releaseAfter, releaseThrough } = name;
+  if (stream.length !== STREAM_ID_BYTES || !(stamp >= 0 && stamp <= Number.MAX_SAFE_INTEGER)) {
+    return false;
+  }
+  return isOffset(offset) && isOffset(releaseAfter) && isOffset(releaseThrough);
+}
+
+function isOffset(value: number): boolean {
+  return Number.isSafeInteger(value) && value >= 0;
+}

@@ -841,6 +841,39 @@ export const SEQUENCE_TOMBSTONES_BYTES_MAX = 32 * 1024 * 1024;
 export const SEQUENCE_TOMBSTONES_MEMORY_SHARE = 1 / 16;
 
 /**
+ * How long a group keeps a receipt: the reply to a write that an agent may resend. A copy that arrives later is
+ * rejected.
+ */
+export const RECEIPT_KEPT_MS = 30_000;
+
+/** Size of a reply that a receipt stores. A resent command with a larger reply learns only that it has run. */
+export const RECEIPT_REPLY_BYTES_MAX = 4 * 1024;
+
+/**
+ * Memory for receipts, per group. They also use at most a sixteenth of the group's memory limit, in addition to it. At
+ * the limit, the users with the most lose their oldest.
+ */
+export const RECEIPTS_BYTES_MAX = 64 * 1024 * 1024;
+
+/** The share of a group's memory that caps {@link RECEIPTS_BYTES_MAX}. */
+export const RECEIPTS_MEMORY_SHARE = 1 / 16;
+
+/** Memory overhead that is counted for each receipt. */
+export const RECEIPT_OVERHEAD_BYTES = 320;
+
+/** Size of the receipts that move with one batch of hash slots. Older ones are dropped, so that the pause stays short. */
+export const RECEIPTS_MOVED_BYTES_MAX = 2 * 1024 * 1024;
+
+/**
+ * How far the timestamp of an agent's command may be ahead of the leader's wall clock. A later one would make the group
+ * reject the commands of the same user's other agents when its receipt expires.
+ */
+export const RECEIPT_STAMP_AHEAD_MS_MAX = 10_000;
+
+/** Size of a group's list of users whose receipts have expired. Beyond this, the least recent share one entry. */
+export const RECEIPT_HORIZONS_BYTES_MAX = 64 * 1024;
+
+/**
  * Numbered acquisitions of one owner that share a hold without `REENTRANT`. Beyond this, the oldest can no longer
  * release the lock.
  */

@@ -49,6 +49,8 @@ export type ErrorCause =
   | { readonly type: "unknown-outcome" }
   /** The operation had no effect, because the group does not own a slot that it needs. */
   | { readonly type: "moved"; readonly neededSlot: number | null }
+  /** The operation had no effect, and its receipt stops every other copy: see `machine/receipts/`. */
+  | { readonly type: "overtaken" }
   /** The command does not exist, or not at the group's feature level. */
   | { readonly type: "unknown-command" }
   /** An administrative request reached a former leader, or named a node outside the cluster. */

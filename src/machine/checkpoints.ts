@@ -32,6 +32,7 @@ export class Checkpoints {
       keyspace.documents.dirtySize +
       keyspace.history.chunks.dirtySize +
       replyWindows.dirtySize +
+      keyspace.receipts.dirtySize +
       rows.removedSize +
       Math.min(keyspace.checkpoint.leftoversSize, CHECKPOINT_LEFTOVERS_MAX)
     );
@@ -54,6 +55,7 @@ export class Checkpoints {
     for (const document of keyspace.documents.takeChanged()) changed.push(document);
     for (const chunk of keyspace.history.chunks.takeChanged()) changed.push(chunk);
     for (const window of replyWindows.takeChanged()) changed.push(window);
+    for (const receipt of keyspace.receipts.takeChanged()) changed.push(receipt);
     for (const record of keyspace.locks.ledger.takeDirty()) {
       const mark = markOfRecord(record);
       rows.store(record.storedMark, mark);
@@ -107,6 +109,8 @@ export class Checkpoints {
         return scripts.restoreRow(row);
       case "reply-window":
         return replyWindows.restoreRow(row);
+      case "receipt":
+        return keyspace.receipts.restoreRow(row);
       case "document":
         return keyspace.documents.restoreRow(row);
       case "history":
@@ -140,6 +144,7 @@ export class Checkpoints {
     keyspace.ownership.restored();
     keyspace.history.restored();
     keyspace.restoreState.restored();
+    keyspace.receipts.horizons.restored();
     if (meta.stateBytesMax > 0) keyspace.limits.setEntryBytesMax(meta.stateBytesMax);
     if (rows.storedRows !== meta.storedRows) {
       return `${meta.storedRows} rows were written, ${rows.storedRows} are there`;

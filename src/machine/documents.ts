@@ -23,6 +23,7 @@ const NAMES = [
   "last-backup",
   "counter-mark",
   "member-directories",
+  "receipt-horizons",
 ] as const;
 
 export type DocumentName = (typeof NAMES)[number];

@@ -1,5 +1,6 @@
 /** A log entry: a batch of operations, with the leader's timestamps and the origin of each forwarded operation. */
 import type { ClientIdentity } from "../base/client-identity.ts";
+import type { CommandName } from "../base/command-name.ts";
 import type { Millis, NodeId, WallMillis } from "../base/ids.ts";
 import type { Operation } from "./operation.ts";
 
@@ -67,6 +68,8 @@ export interface Entry {
    * and always is below the feature `clientIdentity`.
    */
   readonly clients?: readonly ClientIdentity[] | undefined;
+  /** The name of each operation that came through an agent, see `receipts/`. Absent if no operation has one. */
+  readonly names?: readonly (CommandName | undefined)[] | undefined;
   /** Null in a single-node cluster, where leadership cannot change. */
   readonly proposal: Proposal | null;
   /**

@@ -5,6 +5,7 @@ import {
   LIST_ELEMENTS_MAX,
   LIST_SCANNED_MAX,
   NODE_ID_MAX,
+  RECEIPT_STAMP_AHEAD_MS_MAX,
   SCRIPT_MESSAGES_BYTES_MAX,
   SCRIPT_REPLACED_BYTES_MAX,
   TRANSACTION_REPLY_BYTES_MAX,
@@ -256,6 +257,29 @@ export const STRAGGLER = errorReply(
 export const TOO_FAR_AHEAD = errorReply(
   "UNKNOWN the command was not executed now: too many commands of its node wait for their answers; " +
     "read the key to see whether another copy of it was executed",
+);
+
+/** The reply to a named command whose receipt, if it had one, may have been dropped. */
+export const STAMP_TOO_OLD = errorReply(
+  "TRYAGAIN the agent's timestamp of this command is older than the receipts that its group keeps; it was not " +
+    "executed now; if this persists, compare the clocks of the nodes",
+);
+
+export const STAMP_IN_FUTURE = errorReply(
+  `TRYAGAIN the agent's timestamp of this command is more than ${RECEIPT_STAMP_AHEAD_MS_MAX / 1000} seconds ahead of ` +
+    "the group's leader; it was not executed now; compare the clocks of the nodes",
+);
+
+/** The reply to a named command that would run out of order. */
+export const OVERTAKEN = errorReply(
+  "TRYAGAIN a later command of this connection has already run on the same key; nothing was done",
+  { type: "overtaken" },
+);
+
+/** The reply to a resent write for which no receipt can show whether it has run. */
+export const RESEND_UNKNOWN = errorReply(
+  "UNKNOWN the outcome is not known: the command may have run before its node failed, and it cannot be repeated " +
+    "safely; read before you retry",
 );
 
 /** The reply to EVALSHA for an unknown script. Clients match the first word and the space after it. */

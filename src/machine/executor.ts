@@ -28,12 +28,14 @@ import { isTenantDatabase } from "./namespace.ts";
 import type {
   EvalOperation,
   Operation,
+  ResentReadOperation,
   ScriptLoadOperation,
   TransactionOperation,
 } from "./operation.ts";
 import type { OperationHost } from "./operations/definition.ts";
 import { NO_TEXTS } from "./operations/fields.ts";
 import { applyOperation, databaseOf, isOverAllKeys, reportRead } from "./operations/table.ts";
+import { readInOrder } from "./receipts/named-commands.ts";
 import { closedError } from "./restore/closed-error.ts";
 import type { ReplyWindows } from "./reply-window.ts";
 import { escapeScriptReply } from "./result-encoding.ts";
@@ -147,6 +149,10 @@ export class Executor implements OperationHost {
     this.#newScripts = null;
     for (const [sha, { db, body }] of newScripts) this.#cacheScript(db, sha, body);
     return reply;
+  }
+
+  runResentRead(read: ResentReadOperation): Reply {
+    return readInOrder(this.keyspace, read.operation, read, this);
   }
 
   /** A script or transaction is atomic, so a slice cannot end inside it. */

@@ -36,8 +36,8 @@ export function chainAfter(chain: number, entry: Entry, keyspace: Keyspace): num
 
 /** Returns the numbers through which the state enters the fingerprint. */
 export function effectsOf(keyspace: Keyspace): number[] {
-  const { locks, tokenCounter } = keyspace;
-  return [
+  const { locks, tokenCounter, receipts } = keyspace;
+  const effects = [
     keyspace.tokenEpoch,
     tokenCounter,
     tokenCounter / 2 ** 32,
@@ -46,4 +46,7 @@ export function effectsOf(keyspace: Keyspace): number[] {
     locks.waiters.rows.size,
     locks.ledger.heap.peek()?.deadlineMs ?? 0,
   ];
+  // No group has receipts before a cluster reaches their feature level.
+  if (receipts.all.size > 0) effects.push(receipts.all.size);
+  return effects;
 }

@@ -7,6 +7,7 @@ import { FEATURES } from "./feature-level.ts";
 import { effectsOf } from "./fingerprint.ts";
 import { Keyspace } from "./keyspace/keyspace.ts";
 import { digestLocks } from "./locks/lock-rows.ts";
+import { digestReceipt } from "./receipts/receipt.ts";
 import type { ReplyWindowLimits } from "./reply-window.ts";
 import { ReplyWindows } from "./reply-window.ts";
 import { RowLedger } from "./row-ledger.ts";
@@ -85,6 +86,10 @@ export class MachineState {
     this.replyWindows.digest(digest);
     keyspace.documents.digest(digest);
     keyspace.history.chunks.digest(digest);
+    keyspace.receipts.all.visitAfter(0, (receipt) => {
+      digestReceipt(digest, receipt);
+      return true;
+    });
     return digest.toString();
   }
 }

@@ -17,6 +17,7 @@
  * **slice**. Replicas stop at different operations, so stopping must have no effect on the result.
  */
 import { assert, fail, present } from "../base/assert.ts";
+import type { CommandName } from "../base/command-name.ts";
 import type { Millis, NodeId, LogIndex, WallMillis } from "../base/ids.ts";
 import { EXPIRED_PER_ENTRY_MAX, PATTERN_COMPARISONS_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
@@ -40,6 +41,7 @@ import { MachineState } from "./machine-state.ts";
 import type { Operation } from "./operation.ts";
 import { isHeavy } from "./operations/heavy.ts";
 import { isWrite } from "./operations/table.ts";
+import { executeNamed } from "./receipts/named-commands.ts";
 import type { MachineCommands, ScriptEngine } from "./script/port.ts";
 import { ScriptPreview } from "./script-preview.ts";
 
@@ -218,7 +220,7 @@ export class Machine {
 
   #runOperations(entry: Entry, reads: readonly PlacedRead[], budget: Budget): Reply[] {
     const { events } = this.#keyspace;
-    const { operations, origins } = entry;
+    const { operations, origins, names } = entry;
     const clients = this.level < FEATURES.clientIdentity ? undefined : entry.clients;
     const replies: Reply[] = [];
     for (; ; this.#operationsDone += 1) {
@@ -238,9 +240,10 @@ export class Machine {
       events.beginOperation(position, isForwarded ? origin : entry.proposal);
       if (clients !== undefined) this.#keyspace.client = clients[position] ?? "";
       if (isForwarded) this.#originsDone += 1;
+      const name = names?.[position];
       const reply = isForwarded
-        ? this.#executeOnce(operation, origin)
-        : this.#executor.execute(operation);
+        ? this.#executeOnce(operation, origin, name)
+        : this.#execute(operation, name);
       replies.push(reply);
       this.#keyspace.collections.settle();
       this.#keyspace.votes.settle();
@@ -342,6 +345,7 @@ export class Machine {
       this.#keyspace.collections.adoptAll();
     }
     this.#keyspace.restoreState.expire();
+    this.#keyspace.receipts.expire(entry);
     expireDue(this.#keyspace, this.#expiredPerEntryMax);
     this.#serveWaiters();
   }
@@ -351,12 +355,22 @@ export class Machine {
     this.#keyspace.level = level;
   }
 
+  #execute(operation: Operation, name: CommandName | undefined): Reply {
+    return name === undefined
+      ? this.#executor.execute(operation)
+      : executeNamed(this.#keyspace, operation, name, this.#executor);
+  }
+
   /** Executes a forwarded operation. A duplicate has no effect and gets the original reply. */
-  #executeOnce(operation: Operation, origin: OperationOrigin): Reply {
+  #executeOnce(
+    operation: Operation,
+    origin: OperationOrigin,
+    name: CommandName | undefined,
+  ): Reply {
     const { replyWindows } = this.#state;
     const known = replyWindows.answerOf(origin);
     if (known !== undefined) return known;
-    const reply = this.#executor.execute(operation);
+    const reply = this.#execute(operation, name);
     if (reply !== SCRIPT_BODY_NEEDED || this.level >= FEATURES.keptNoScript) {
       replyWindows.keep(origin, reply);
     }

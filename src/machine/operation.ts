@@ -74,6 +74,17 @@ export interface GuardOperation {
   readonly operation: Operation;
 }
 
+/** A read that an agent has resent. It fails if a later write of its stream has run. This type is recursive, too. */
+export interface ResentReadOperation {
+  readonly kind: "resent-read";
+  /** These four fields are those of the command's name. */
+  readonly user: string;
+  readonly stream: string;
+  readonly offset: number;
+  readonly stamp: number;
+  readonly operation: Operation;
+}
+
 /**
  * Builds an EVAL operation from an object literal. Most lock clients send mainly scripts, and V8 is slow
  * to read objects that were built with a spread or whose properties differ in order.

@@ -5,11 +5,13 @@
  */
 import { STATE_DATABASES } from "../base/limits.ts";
 import { Digest } from "./digest.ts";
+import { FEATURES } from "./feature-level.ts";
 import { extendChain } from "./fingerprint.ts";
 import { digestItem } from "./keyspace/item-digest.ts";
 import type { LockRecord } from "./locks/lock-records.ts";
 import { digestLock, digestRecord } from "./locks/lock-rows.ts";
 import type { MachineState } from "./machine-state.ts";
+import { digestReceipt } from "./receipts/receipt.ts";
 
 /** A step ends after this many characters and words, which takes a few milliseconds. It never divides a row or bucket. */
 const STEP_WORDS = 400_000;
@@ -54,7 +56,7 @@ export function scanState(state: MachineState, cursor: number): [cursor: number,
 }
 
 function tablesOf({ keyspace, scripts, tenantWork, replyWindows }: MachineState): Table[] {
-  const { locks, history, documents } = keyspace;
+  const { locks, history, documents, receipts, level } = keyspace;
   // Reads create databases on one replica only, so an absent table and an empty table must hash alike.
   const databases = Array.from({ length: STATE_DATABASES }, (_, db) => [
     ordered(keyspace.databaseIfInUse(db)?.rows, (digest, item) => {
@@ -91,6 +93,7 @@ function tablesOf({ keyspace, scripts, tenantWork, replyWindows }: MachineState)
       replyWindows.digest(digest, { withReplies: false });
       return null;
     },
+    ...(level < FEATURES.receipts ? [] : [ordered(receipts.all, digestReceipt)]),
   ];
 }
 

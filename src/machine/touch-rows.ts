@@ -47,6 +47,7 @@ export function* touchAllRows(state: MachineState): Generator<number, void, void
   for (const lost of locks.sessions.lost) locks.ledger.markDirty(lost);
   state.scripts.touchAll();
   state.replyWindows.touchAll();
+  keyspace.receipts.touchAll();
   keyspace.documents.touchAll();
   // The rows of flushed databases count as stored until checkpoints have deleted them.
   while (keyspace.checkpoint.leftoversSize > 0) yield Infinity;

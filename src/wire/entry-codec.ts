@@ -3,16 +3,18 @@
  *
  * ```
  * entry    = version:u8 (2)  parts:varint (1 proposal + 2 origins + 4 chained + 8 × level)
- *            nowMs:number  wallMs:number  [proposal]  count:varint  ([client]  operation) × count
+ *            nowMs:number  wallMs:number  [proposal]  count:varint  ([client]  [named]  operation) × count
  *            [count:varint  origin × count]
  * proposal = node:u8  boot:varint  number:varint  [back:varint]
  * client   = code:u8 (89)  identity:text
+ * named    = code:u8 (190)  name, see name-codec.ts
  * origin   = gap:varint  node:u8  boot:varint  sequence:varint  behind:varint
  * ```
  * `back` is present in a chained entry. It is the distance, at least 1, to the proposal that the entry
  * depends on. `gap` is the number of operations between this origin's operation and that of the previous
  * origin. `behind` is the sequence number minus the floor. A `client` is written only where it changes, and applies
- * to all later operations. An empty identity means no client, which is also the initial value.
+ * to all later operations. An empty identity means no client, which is also the initial value. A name applies only
+ * to the next operation.
  *
  * `base/bytes.ts` defines the primitives, and `machine/operations/` defines the operations. The first
  * byte is never 0xFF, which marks the values that Paxos itself writes. An entry has no checksum, because
@@ -26,12 +28,14 @@
 import { assert } from "../base/assert.ts";
 import type { ClientIdentity } from "../base/client-identity.ts";
 import { ByteReader, ByteWriter } from "../base/bytes.ts";
+import type { CommandName } from "../base/command-name.ts";
 import type { Entry, OperationOrigin, Proposal } from "../machine/entry.ts";
 import { NO_ORIGINS } from "../machine/entry.ts";
 import type { Operation } from "../machine/operation.ts";
 import { nativeLatin1 } from "../resp/latin-buffer.ts";
 import { readNode, writeNode } from "../base/fields.ts";
 import { readOperation, writeOperation } from "../machine/operations/table.ts";
+import { readName, writeName } from "./name-codec.ts";
 
 /** The newest version of the entry format. */
 export const ENTRY_VERSION = 4;
@@ -50,6 +54,9 @@ export const MAXIMUM_OPERATIONS = 65_536;
 
 /** Marks a client identity among an entry's operations, so no operation may have this code. */
 export const CLIENT_CODE = 89;
+
+/** Marks the name of the next operation, so no operation may have this code. */
+export const NAME_CODE = 190;
 
 const HAS_PROPOSAL = 1;
 const HAS_ORIGINS = 2;
@@ -128,6 +135,8 @@ function decode(bytes: Uint8Array): Entry | string {
   const operations: Operation[] = [];
   let clients: ClientIdentity[] | null = null;
   let client = "";
+  let names: (CommandName | undefined)[] | null = null;
+  let name: CommandName | null = null;
   for (let index = 0; index < count; index++) {
     let code = reader.u8();
     if (code === CLIENT_CODE) {
@@ -138,6 +147,12 @@ function decode(bytes: Uint8Array): Entry | string {
       code = reader.u8();
     }
     clients?.push(client);
+    if (code === NAME_CODE) {
+      name = readName(reader, name);
+      names ??= Array.from({ length: count }, () => undefined);
+      names[index] = name;
+      code = reader.u8();
+    }
     const operation = readOperation(reader, code);
     if (reader.failed()) break;
     if (operation === null) {
@@ -149,21 +164,29 @@ function decode(bytes: Uint8Array): Entry | string {
   const origins = (parts & HAS_ORIGINS) === 0 ? NO_ORIGINS : readOrigins(reader, count);
   if (reader.failed()) return "the origins are cut off or malformed";
   if (!reader.finished()) return `${reader.remaining} bytes are left after the end of the entry`;
-  const entry =
+  const unnamed =
     clients === null
       ? { level, nowMs, wallMs, operations, proposal, origins }
       : { level, nowMs, wallMs, operations, clients, proposal, origins };
+  const entry = names === null ? unnamed : { ...unnamed, names };
   return limit === null ? entry : { ...entry, ...limit };
 }
 
-function writeOperations(writer: ByteWriter, { operations, clients }: Entry): void {
+function writeOperations(writer: ByteWriter, { operations, clients, names }: Entry): void {
   let previous = "";
+  let previousName: CommandName | null = null;
   for (let index = 0; index < operations.length; index++) {
     const client = clients?.[index] ?? "";
     if (client !== previous) {
       writer.u8(CLIENT_CODE);
       writer.text(client);
       previous = client;
+    }
+    const name = names?.[index];
+    if (name !== undefined) {
+      writer.u8(NAME_CODE);
+      writeName(writer, name, previousName);
+      previousName = name;
     }
     writeOperation(writer, operations[index] as Operation);
   }

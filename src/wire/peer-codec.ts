@@ -7,8 +7,8 @@
  * message          = code:u8  the fields of its kind
  * paxos            = group  the consensus message, see consensus-codec.ts
  * forward          = group  boot:varint  sequence:varint  attempt:varint  behind:varint
- *                    purpose:u8 (0 write, 1 read, 2 write of a client)  deadlineMs:number
- *                    operation, see machine/operations/  [client:text]
+ *                    purpose:u8 (0 write, 1 read, 2 write of a client, 3 named write)  deadlineMs:number
+ *                    operation, see machine/operations/  [client:text]  [name, see name-codec.ts]
  * forwarded        = group  boot:varint  sequence:varint  attempt:varint
  *                    outcome:u8 (0 reply, 1 refused)  leader:u8  reply, see reply-codec.ts
  * snapshot-request = group  index:varint
@@ -57,6 +57,7 @@ import {
   writeTexts,
   writeWord,
 } from "../base/fields.ts";
+import { readName, writeName } from "./name-codec.ts";
 import type { PeerMessage, PublishMessage, SnapshotRow } from "./peer-messages.ts";
 import { REMOTE_ROWS } from "./remote-codec.ts";
 import { readReply, writeReply } from "./reply-codec.ts";
@@ -64,7 +65,7 @@ import { readReply, writeReply } from "./reply-codec.ts";
 /** The format version of the message batches (bodies) that nodes exchange. */
 export const PEER_VERSION = 1;
 
-const PURPOSES = ["write", "read", "client-write"] as const;
+const PURPOSES = ["write", "read", "client-write", "named-write"] as const;
 
 const OUTCOMES = ["reply", "refused"] as const;
 
@@ -103,15 +104,18 @@ const ROWS: {
     write(writer, message) {
       const { group, boot, sequence, attempt, floor, read, deadlineMs, operation } = message;
       const client = read ? undefined : message.client;
+      const name = read ? undefined : message.name;
       writer.varint(group);
       writer.varint(boot);
       writer.varint(sequence);
       writer.varint(attempt);
       writer.varint(sequence - floor);
-      writeWord(writer, PURPOSES, read ? "read" : client === undefined ? "write" : "client-write");
+      const unnamed = read ? "read" : client === undefined ? "write" : "client-write";
+      writeWord(writer, PURPOSES, name === undefined ? unnamed : "named-write");
       writer.number(Math.max(0, deadlineMs));
       writeOperation(writer, operation);
-      if (client !== undefined) writer.text(client);
+      if (client !== undefined || name !== undefined) writer.text(client ?? "");
+      if (name !== undefined) writeName(writer, name, null);
     },
     read(reader) {
       const group = readGroup(reader);
@@ -125,10 +129,26 @@ const ROWS: {
       const operation = readOperation(reader, reader.u8());
       if (operation === null || floor < 0 || deadlineMs < 0) reader.fail();
       if (operation === null || (read && isWrite(operation))) reader.fail();
-      const client = purpose === "client-write" ? reader.repeatedText() : undefined;
+      const client = read || purpose === "write" ? undefined : reader.repeatedText();
+      const name = purpose === "named-write" ? readName(reader, null) : undefined;
       if (operation === null || reader.failed()) return null;
       const kind = "forward";
-      // Two literals, because a spread is slow.
+      // Separate literals, because a spread is slow.
+      if (name !== undefined) {
+        return {
+          kind,
+          group,
+          boot,
+          sequence,
+          attempt,
+          floor,
+          read,
+          deadlineMs,
+          operation,
+          client,
+          name,
+        };
+      }
       return client === undefined
         ? { kind, group, boot, sequence, attempt, floor, read, deadlineMs, operation }
         : { kind, group, boot, sequence, attempt, floor, read, deadlineMs, operation, client };

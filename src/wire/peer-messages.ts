@@ -6,6 +6,7 @@
  * reordered.
  */
 import type { ClientIdentity } from "../base/client-identity.ts";
+import type { CommandName } from "../base/command-name.ts";
 import type { GroupId, Millis, NodeId, LogIndex } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
 import type { WaitEnd } from "../machine/locks/find-request.ts";
@@ -41,6 +42,8 @@ export interface ForwardMessage {
   readonly operation: Operation;
   /** The client that sent a write. Set it only if the receiver has the feature `clientIdentity`. */
   readonly client?: ClientIdentity | undefined;
+  /** The name of a write from an agent. It needs the feature `receipts`. */
+  readonly name?: CommandName | undefined;
 }
 
 /** The reply to a {@link ForwardMessage}. */

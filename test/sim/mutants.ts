@@ -662,9 +662,9 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a forwarded operation is executed each time it comes",
     file: "machine/machine.ts",
-    find: "if (known !== undefined) return known;\n    const reply = this.#executor.execute(operation);",
+    find: "if (known !== undefined) return known;\n    const reply = this.#execute(operation, name);",
     replace:
-      "const reply = this.#executor.execute(operation);\n    if (known !== undefined) return reply;",
+      "const reply = this.#execute(operation, name);\n    if (known !== undefined) return reply;",
     known: "mutant-2",
   },
   {

@@ -29,7 +29,10 @@ const GOLDEN = fileURLToPath(new URL("../golden/", import.meta.url));
 const SOURCES = fileURLToPath(new URL("../../src/", import.meta.url));
 const ADVICE = "add a scenario to test/upgrade/hidden-commands.ts";
 
-/** Files that turn objects into JSON for the log or the state. The scenarios cover each of them. */
+/**
+ * Files that turn objects into JSON for the log or the state. The scenarios cover each of them, except that
+ * `test/wire/receipt-formats.test.ts` covers the receipts.
+ */
 const JSON_WRITERS = [
   ...["counter-mark", "records"].map((name) => `machine/abandon/${name}.ts`),
   ...["outbox", "settings"].map((name) => `machine/history/${name}.ts`),
@@ -37,6 +40,7 @@ const JSON_WRITERS = [
   "machine/locks/pops/elements.ts",
   "machine/member-directories.ts",
   ...["map-operations", "ownership", "packet"].map((name) => `machine/moves/${name}.ts`),
+  ...["horizons", "moved-receipts"].map((name) => `machine/receipts/${name}.ts`),
   ...["restore-state", "steps"].map((name) => `machine/restore/${name}.ts`),
   ...["seed", "steps"].map((name) => `machine/split/${name}.ts`),
 ];

@@ -28,6 +28,7 @@ import {
   abandonEntry,
   placementEntry,
   preferenceEntry,
+  resentReadEntry,
   splitEntry,
   splitTlsEntry,
   historyEntry,
@@ -464,6 +465,13 @@ suite("wire/entry-codec", (test) => {
     assert.equal(encodeEntry(preferenceEntry), bytes);
   });
 
+  test("a resent read has its golden bytes", () => {
+    const bytes = golden("receipts-v1/resent-read", () => encodeEntry(resentReadEntry));
+
+    assert.equal(decodeEntry(bytes), resentReadEntry);
+    assert.equal(encodeEntry(resentReadEntry), bytes);
+  });
+
   test("the operations that abandon a group have their golden bytes", () => {
     const bytes = golden("log-v2/abandon", () => encodeEntry(abandonEntry));
 
@@ -498,6 +506,7 @@ suite("wire/entry-codec", (test) => {
         recoveryEntry,
         abandonEntry,
         preferenceEntry,
+        resentReadEntry,
       ),
       new Set(kinds),
     );

@@ -253,3 +253,18 @@ export const abandonEntry: Entry = {
     { kind: "abandon-read", subject: "packet" },
   ],
 };
+
+export const resentReadEntry: Entry = {
+  ...internalEntry,
+  operations: [
+    {
+      ...{ kind: "resent-read", user: "default", stream: "0123456789abcdef", offset: 300 },
+      stamp: 1_700_000_000_000,
+      operation: {
+        kind: "transaction",
+        watched: [],
+        operations: [{ kind: "get", db: 1, key: "k" }],
+      },
+    },
+  ],
+};

@@ -320,6 +320,10 @@ const fields: {
   },
   "abandon-read": { subject: fc.constantFrom("counters", "packet") },
   "counter-mark": { counters, wallMs: row, silent: fc.array(row, { maxLength: 3 }) },
+  "resent-read": {
+    ...{ user: text, stream: text, offset: row, stamp: time },
+    operation: recordOf({ kind: tag("get"), ...keyFields }),
+  },
   guard: {
     expected: fc.oneof(recordOf({ slot: row }), recordOf({ version: row })),
     operation: fc.oneof(
@@ -535,6 +539,11 @@ const rowFields: {
     request: row,
     endsMs: time,
     deadlineMs: time,
+    replies: reply.map((one) => [{ sequence: 0, reply: one }]),
+  },
+  receipt: {
+    ...{ row, user: text, stream: text, offset: row, stamp: time, kinds: text, marks: text },
+    ranMs: time,
     replies: reply.map((one) => [{ sequence: 0, reply: one }]),
   },
   "lost-session": { row, session: text, deadlineMs: time },

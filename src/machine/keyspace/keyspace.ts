@@ -14,6 +14,7 @@
  *      may use a reserve above the limit.
  */
 import { assert } from "../../base/assert.ts";
+import { ReceiptTable } from "../receipts/receipt-table.ts";
 import { KEY_STEPS } from "./command-steps.ts";
 import type { ClientIdentity } from "../../base/client-identity.ts";
 import type { GroupId, Millis, WallMillis } from "../../base/ids.ts";
@@ -108,6 +109,7 @@ export class Keyspace implements KeyspacePort {
   readonly documents: Documents;
   readonly history: Outbox;
   readonly ownership: Ownership;
+  readonly receipts: ReceiptTable;
   readonly limits: WriteLimits;
   readonly leaseLimit: LeaseLimit = new LeaseLimit(this);
   readonly undo: UndoTracker;
@@ -151,11 +153,12 @@ export class Keyspace implements KeyspacePort {
     this.limits = new WriteLimits(this, options);
     this.events = new EventRecorder(options.group);
     this.documents = new Documents(rows, (name) => {
-      // The progress of the history sinks changes often, and no subscriber needs it.
-      if (name !== "history") this.metadataChanged("document", name);
+      // The progress of the history sinks and the horizons change often, and no subscriber needs them.
+      if (name !== "history" && name !== "receipt-horizons") this.metadataChanged("document", name);
     });
     this.history = new Outbox(rows, this);
     this.ownership = new Ownership(this.documents, options.group, options.groups);
+    this.receipts = new ReceiptTable(rows, this.documents);
     this.locks = new LockTable(rows, this);
     this.collections = new CollectionLocks(this, this.locks.notifier);
     this.#tokens.epoch = options.tokenEpoch;

@@ -25,3 +25,9 @@ export function isMisrouted({ slots }: Ownership, operation: Operation): boolean
   if (sole >= 0) return !slots.has(sole);
   return needsGuard(operation) || !slotsOf(operation).every((slot) => slots.has(slot));
 }
+
+/** True if the group has the slots that an operation needs, so that it does not return "moved" at once [M2]. */
+export function isOwner(ownership: Ownership, operation: Operation): boolean {
+  if (operation.kind === "guard") return isAsExpected(ownership, operation.expected);
+  return !ownership.hasMoved || !isMisrouted(ownership, operation);
+}

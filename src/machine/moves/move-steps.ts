@@ -15,13 +15,14 @@
  */
 import type { GroupId } from "../../base/ids.ts";
 import { KeySlots } from "../../base/key-slots.ts";
-import { MOVES_PAUSE_MS } from "../../base/limits.ts";
+import { MOVES_PAUSE_MS, PACKET_BYTES_MAX, RECEIPTS_MOVED_BYTES_MAX } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
 import { isError, OK } from "../../base/reply.ts";
 import { isItemRow } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { fenceForPacket } from "../keyspace/redlock-votes.ts";
 import type { Operation, OperationOf } from "../operation.ts";
+import { exportReceipts } from "../receipts/moved-receipts.ts";
 import { findTenant, tenantNames } from "../tenants.ts";
 import type { Ownership } from "./ownership.ts";
 import type { Packet } from "./packet.ts";
@@ -167,6 +168,7 @@ function leave(keyspace: Keyspace, step: Leave): Reply {
   const wanted = ownership.slots.intersection(new KeySlots(requested));
   const { slots, tooLarge, rows } = exportSlots(keyspace, wanted);
   if (slots.size === 0) return [0, ...tooLarge.bounds];
+  const room = rows.reduce((left, { length }) => left - length, PACKET_BYTES_MAX);
   const head = {
     slots: storedSlots(slots, level),
     bytes: bytesBefore - keyspace.stateBytes,
@@ -181,6 +183,7 @@ function leave(keyspace: Keyspace, step: Leave): Reply {
     redlockQuorum: keyspace.votes.quorum || undefined,
     history: keyspace.history.version === 0 ? undefined : keyspace.history.settings,
     holds: keyspace.restoreState.freezesOf(slots),
+    receipts: exportReceipts(keyspace, slots, Math.min(room, RECEIPTS_MOVED_BYTES_MAX)),
     tenants: tenantNames(keyspace).map(
       (name) => [name, [...(findTenant(keyspace, name) ?? [])]] as const,
     ),

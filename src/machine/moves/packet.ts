@@ -2,9 +2,11 @@
  * Encodes packets. A packet carries all rows of some key slots from one group to another. It is stored as JSON in the
  * source's state and the destination's log, so every later release must be able to read it.
  */
-import type { Millis } from "../../base/ids.ts";
+import type { Millis, WallMillis } from "../../base/ids.ts";
 import type { EncodedSlots } from "../../base/key-slots.ts";
 import type { HistorySettings } from "../history/settings.ts";
+import type { StoredHorizons } from "../receipts/horizons.ts";
+import type { KeyMarks } from "../receipts/key-marks.ts";
 import type { MovedFreeze } from "../restore/restore-state.ts";
 import type { RowFields, RowFormat } from "../row-fields.ts";
 import type { StateRow } from "../state.ts";
@@ -18,12 +20,31 @@ export type PacketRow = Exclude<
       | "script"
       | "tenant-script"
       | "reply-window"
+      | "receipt"
       | "element-answer"
       | "document"
       | "history"
       | "lost-session";
   }
 >;
+
+/** The last field is the reply as JSON, and is absent if the reply was too large to store. */
+export type MovedReceipt = readonly [
+  user: string,
+  stream: string,
+  offset: number,
+  stamp: WallMillis,
+  kinds: string,
+  marks: KeyMarks,
+  ranMs: Millis,
+  reply?: string,
+];
+
+export interface MovedReceipts {
+  readonly horizons: StoredHorizons;
+  /** Oldest first. */
+  readonly receipts: readonly MovedReceipt[];
+}
 
 /**
  * The state of the source group when the slots left it. The destination raises its counters above these values [M4].
@@ -56,6 +77,8 @@ export interface PacketHead {
   readonly history?: HistorySettings | undefined;
   /** The write freezes on the moved slots after a restore or abandon [R1]. Absent if there are none. */
   readonly holds?: readonly MovedFreeze[] | undefined;
+  /** The receipts and horizons of the moved slots [S1]. Absent if there are none. */
+  readonly receipts?: MovedReceipts | undefined;
   /** The names and fields of all tenants. A group without slots may have missed changes to them. */
   readonly tenants: readonly (readonly [string, readonly (readonly [string, string])[]])[];
 }

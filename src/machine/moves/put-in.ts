@@ -14,6 +14,7 @@ import { LockRestore } from "../locks/lock-restore.ts";
 import { bindAllToLongest, mergeSession } from "../locks/sessions.ts";
 import { ticketNumber } from "../locks/tickets/ticket-id.ts";
 import { isRedlockDatabase } from "../namespace.ts";
+import { importReceipts } from "../receipts/moved-receipts.ts";
 import { removeTenant, tenantNames, writeTenant } from "../tenants.ts";
 import type { Packet, PacketRow } from "./packet.ts";
 
@@ -44,6 +45,7 @@ export function importPacket(keyspace: Keyspace, packet: Packet): void {
   bindAllToLongest(keyspace, sessions);
   fenceMovedVotes(keyspace, packet.voteFence, firstVoteRow);
   for (const row of rows) if (row.kind === "string") votes.arrived(row);
+  if (packet.receipts !== undefined) importReceipts(keyspace, packet.receipts, shiftMs);
   const { version, versionBase } = ownership.facts;
   const facts = {
     version: version + 1,

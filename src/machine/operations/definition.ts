@@ -15,7 +15,12 @@ import { assert } from "../../base/assert.ts";
 import type { ByteReader, ByteWriter } from "../../base/bytes.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
-import type { EvalOperation, ScriptLoadOperation, TransactionOperation } from "../operation.ts";
+import type {
+  EvalOperation,
+  ResentReadOperation,
+  ScriptLoadOperation,
+  TransactionOperation,
+} from "../operation.ts";
 import type { ReplyWindows } from "../reply-window.ts";
 import type { Script } from "../script-cache.ts";
 import type { MachineCommands } from "../script/port.ts";
@@ -36,6 +41,7 @@ export interface OperationHost {
   /** See `state-scan.ts`. */
   scanState(cursor: number): readonly number[];
   runTransaction(operation: TransactionOperation): Reply;
+  runResentRead(operation: ResentReadOperation): Reply;
 }
 
 /** A property that is either the same for all operations of a kind or depends on their fields. */

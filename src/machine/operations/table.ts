@@ -11,7 +11,13 @@ import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { FEATURES } from "../feature-level.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { nameIn, namesIn } from "../namespace.ts";
-import type { GuardOperation, Operation, OperationOf, TransactionOperation } from "../operation.ts";
+import type {
+  GuardOperation,
+  Operation,
+  OperationOf,
+  ResentReadOperation,
+  TransactionOperation,
+} from "../operation.ts";
 import * as backup from "./backup.ts";
 import * as abandon from "./abandon.ts";
 import * as command from "./command.ts";
@@ -47,19 +53,23 @@ const OPERATION_OVERHEAD_BYTES = 32;
 
 const TRANSACTION_CODE = 56;
 const GUARD_CODE = 67;
+const RESENT_READ_CODE = 191;
 
-/** An operation inside another operation. It cannot contain operations itself, which limits the depth. */
-const nested: Field<Operation> = {
-  write: writeOperation,
-  read(reader) {
-    const code = reader.u8();
-    const operation =
-      code === TRANSACTION_CODE || code === GUARD_CODE ? null : readOperation(reader, code);
-    if (operation === null) reader.fail();
-    return operation ?? { kind: "script-flush" };
-  },
-  size: sizeOf,
-};
+/** An operation inside another operation. It cannot have one of the `excluded` codes, which limits the depth. */
+function nestedExcept(...excluded: readonly number[]): Field<Operation> {
+  return {
+    write: writeOperation,
+    read(reader) {
+      const code = reader.u8();
+      const operation = excluded.includes(code) ? null : readOperation(reader, code);
+      if (operation === null) reader.fail();
+      return operation ?? { kind: "script-flush" };
+    },
+    size: sizeOf,
+  };
+}
+
+const nested = nestedExcept(TRANSACTION_CODE, GUARD_CODE, RESENT_READ_CODE);
 
 /** EXEC. It is defined here because it contains other operations. */
 const TRANSACTION: Definition<TransactionOperation> = defineOperation({
@@ -121,6 +131,23 @@ function isPaged(operation: Operation): operation is OperationOf<"scan" | "lock-
   return operation.kind === "scan" || operation.kind === "lock-list";
 }
 
+const RESENT_READ: Definition<ResentReadOperation> = defineOperation({
+  kind: "resent-read",
+  code: RESENT_READ_CODE,
+  fields: {
+    user: text,
+    stream: text,
+    offset: varint,
+    stamp: number,
+    operation: nestedExcept(GUARD_CODE, RESENT_READ_CODE),
+  },
+}).implement({
+  isWrite: false,
+  level: FEATURES.receipts,
+  isValid: ({ operation }) => !isWrite(operation),
+  apply: (_, read, host) => host.runResentRead(read),
+});
+
 /** Every export of these modules must be a definition. */
 const TABLE = {
   ...strings,
@@ -139,6 +166,7 @@ const TABLE = {
   ...restore,
   TRANSACTION,
   GUARD,
+  RESENT_READ,
 };
 
 type ShapeOf<Row> = Row extends Definition<infer Shape> ? Shape : never;

@@ -1,0 +1,115 @@
+/**
+ * Carries receipts and horizons with the slots that move to another group [S1].
+ *
+ * Receipts are copied, because a command may also have keys in slots that stay. The source's copy expires as usual. A
+ * packet is JSON that every later release must be able to read.
+ */
+import type { Millis } from "../../base/ids.ts";
+import type { KeySlots } from "../../base/key-slots.ts";
+import type { Reply } from "../../base/reply.ts";
+import type { Keyspace } from "../keyspace/keyspace.ts";
+import type { MovedReceipt, MovedReceipts } from "../moves/packet.ts";
+import { decodeError } from "../result-encoding.ts";
+import { someSlot } from "./key-marks.ts";
+import type { Receipt } from "./receipt.ts";
+import { firstAfter } from "./receipt-table.ts";
+
+/**
+ * Returns the newest receipts of `slots` that fit in `bytesMax`, with horizons that cover all others. Returns undefined
+ * if there is nothing to move.
+ */
+export function exportReceipts(
+  { receipts: table }: Keyspace,
+  slots: KeySlots,
+  bytesMax: number,
+): MovedReceipts | undefined {
+  const found: Receipt[] = [];
+  const isMoving = (slot: number): boolean => slots.has(slot);
+  table.all.visitAfter(0, (receipt) => {
+    if (receipt.marks === "" || someSlot(receipt.marks, isMoving)) found.push(receipt);
+    return true;
+  });
+  if (found.length === 0 && table.horizons.isEmpty) return undefined;
+  const receipts: MovedReceipt[] = [];
+  let bytes = 0;
+  for (let newest = found.at(-1); newest !== undefined; newest = found.at(-1)) {
+    const moved = toMoved(newest);
+    bytes += JSON.stringify(moved).length + 1;
+    if (bytes > bytesMax) break;
+    receipts.push(moved);
+    found.pop();
+  }
+  const horizons = table.horizons.of(slots);
+  const users = new Map(horizons.users);
+  for (const { user, stamp } of found) users.set(user, Math.max(stamp, users.get(user) ?? stamp));
+  return { horizons: { ...horizons, users: [...users] }, receipts: receipts.reverse() };
+}
+
+/** `shiftMs` converts the source's group time to that of this group. */
+export function importReceipts(keyspace: Keyspace, moved: MovedReceipts, shiftMs: Millis): void {
+  const { receipts: table, limits } = keyspace;
+  table.horizons.merge(moved.horizons);
+  for (const [user, stream, offset, stamp, kinds, marks, ranMs, text] of moved.receipts) {
+    const known = table.ofStream({ user, stream, offset, stamp });
+    const parts = known.slice(firstAfter(known, offset - 1), firstAfter(known, offset));
+    // The slots may have been here before.
+    if (parts.some((part) => part.marks === marks)) continue;
+    const reply = text === undefined ? undefined : decodeReply(text);
+    table.add({ user, stream, offset, stamp, kinds, marks, ranMs: ranMs + shiftMs, reply });
+  }
+  table.limit(limits.entryBytesMax);
+}
+
+function toMoved({
+  user,
+  stream,
+  offset,
+  stamp,
+  kinds,
+  marks,
+  ranMs,
+  reply,
+}: Receipt): MovedReceipt {
+  return reply === undefined
+    ? [user, stream, offset, stamp, kinds, marks, ranMs]
+    : [user, stream, offset, stamp, kinds, marks, ranMs, encodeReply(reply)];
+}
+
+/** JSON has no big integers, infinities or negative zero, so these numbers become strings. */
+function encodeReply(reply: Reply): string {
+  return JSON.stringify(toJson(reply));
+}
+
+function toJson(reply: Reply): unknown {
+  if (typeof reply === "bigint") return { kind: "bigint", text: `${reply}` };
+  if (typeof reply !== "object" || reply === null) return reply;
+  if (!("kind" in reply)) return reply.map(toJson);
+  const { kind } = reply;
+  switch (kind) {
+    case "status":
+    case "error":
+      return { kind, text: reply.text };
+    case "double":
+      return { kind, text: Object.is(reply.value, -0) ? "-0" : `${reply.value}` };
+    case "set":
+    case "push":
+      return { kind, items: reply.items.map(toJson) };
+    case "map":
+      return { kind, entries: reply.entries.map(toJson), pairs: reply.pairs };
+    case "boolean":
+      return { kind, value: reply.value };
+    case "verbatim":
+      return { kind, format: reply.format, text: reply.text };
+    case "nil-array":
+      return { kind };
+  }
+}
+
+function decodeReply(json: string): Reply {
+  return JSON.parse(json, (_, value: unknown) => {
+    const { kind, text = "" } = (value ?? {}) as { kind?: string; text?: string };
+    if (kind === "bigint") return BigInt(text);
+    if (kind === "double") return { kind, value: Number(text) };
+    return kind === "error" ? decodeError(text) : value;
+  }) as Reply;
+}

@@ -1,0 +1,161 @@
+/** Decides whether a named command runs, gets the reply of an earlier copy, or is rejected. See `README.md`. */
+import type { CommandName } from "../../base/command-name.ts";
+import { RECEIPT_STAMP_AHEAD_MS_MAX } from "../../base/limits.ts";
+import type { Reply } from "../../base/reply.ts";
+import * as errors from "../error-replies.ts";
+import type { Keyspace } from "../keyspace/keyspace.ts";
+import { isOwner } from "../moves/guard.ts";
+import type { Operation } from "../operation.ts";
+import { databaseOf, isWrite, operationKeys } from "../operations/table.ts";
+import { isMoved } from "../results.ts";
+import { afterDelay } from "./delayed-reply.ts";
+import type { KeyMarks } from "./key-marks.ts";
+import {
+  encodeMarks,
+  MARK_BYTES,
+  markOfKey,
+  markOfSlot,
+  mayShareKey,
+  slotsOfMarks,
+  someSlot,
+} from "./key-marks.ts";
+import type { CommandId, Receipt } from "./receipt.ts";
+import { storableReply } from "./receipt.ts";
+import { firstAfter } from "./receipt-table.ts";
+
+/** Executes an operation as if it had no name. */
+interface Host {
+  execute(operation: Operation): Reply;
+}
+
+/** Limits the work of the order check. A command that would need more comparisons counts as overtaken. */
+const COMPARISONS_MAX = 65_536;
+
+/** Executes an operation of a log entry, unless another copy of its command may have run [S1]. */
+export function executeNamed(
+  keyspace: Keyspace,
+  operation: Operation,
+  name: CommandName,
+  host: Host,
+): Reply {
+  // A read-only script passes through the log to be cached.
+  if (!isWrite(operation)) {
+    return name.isResent ? readInOrder(keyspace, operation, name, host) : host.execute(operation);
+  }
+  const reply = writeOnce(keyspace, operation, name, host);
+  keyspace.receipts.release(name);
+  keyspace.receipts.limit(keyspace.limits.entryBytesMax);
+  return reply;
+}
+
+/** Runs a resent read, unless it could see a later write of its stream [S4]. */
+export function readInOrder(
+  { receipts }: Keyspace,
+  operation: Operation,
+  id: CommandId,
+  host: Host,
+): Reply {
+  const marks = marksOf(operation);
+  if (receipts.horizons.covers(id, marks)) return errors.STAMP_TOO_OLD;
+  if (isOvertaken(receipts.ofStream(id), id, marks)) return errors.OVERTAKEN;
+  return host.execute(operation);
+}
+
+function writeOnce(keyspace: Keyspace, operation: Operation, name: CommandName, host: Host): Reply {
+  const { receipts, ownership, nowMs } = keyspace;
+  // Only the owner of the slots is certain to have their receipts.
+  if (!isOwner(ownership, operation)) return errors.MOVED;
+  const marks = marksOf(operation);
+  const known = receipts.ofStream(name);
+  const earlier = replyOfCopy(keyspace, known, { operation, offset: name.offset, marks });
+  if (earlier !== undefined) return earlier;
+  // These rejections are not stored, so they say nothing about another copy [S3].
+  if (receipts.horizons.covers(name, marks)) return errors.STAMP_TOO_OLD;
+  if (name.stamp > keyspace.wallMs + RECEIPT_STAMP_AHEAD_MS_MAX) return errors.STAMP_IN_FUTURE;
+  const rejection = marks === "" ? checkWithoutKeys(keyspace, operation, name) : null;
+  if (rejection !== null) return rejection;
+  const reply = isOvertaken(known, name, marks) ? errors.OVERTAKEN : host.execute(operation);
+  if (isMoved(reply)) return reply;
+  const { user, stream, offset, stamp } = name;
+  const [kinds, stored] = [kindsOf(operation), storableReply(reply)];
+  receipts.add({ user, stream, offset, stamp, kinds, marks, ranMs: nowMs, reply: stored });
+  return reply;
+}
+
+/**
+ * Returns the reply if a copy of the command has run, and otherwise undefined. A DEL may have been split by group, so it
+ * can have one receipt for each part. Two nodes may split it differently.
+ */
+function replyOfCopy(
+  { nowMs }: Keyspace,
+  known: readonly Receipt[],
+  copy: { readonly operation: Operation; readonly offset: number; readonly marks: KeyMarks },
+): Reply | undefined {
+  const { operation, offset, marks } = copy;
+  if (known.length === 0 || (known[known.length - 1] as Receipt).offset < offset) return undefined;
+  const parts = known.slice(firstAfter(known, offset - 1), firstAfter(known, offset));
+  if (parts.length === 0) return undefined;
+  const same = parts.find((part) => part.marks === marks);
+  if (same !== undefined) {
+    // A faulty agent may reuse a name, and the node could not process the reply to another kind of operation.
+    if (same.kinds !== kindsOf(operation)) return errors.RESEND_UNKNOWN;
+    if (same.reply === undefined) return errors.ANSWER_NOT_KEPT;
+    return afterDelay(operation, same.reply, nowMs - same.ranMs);
+  }
+  if (operation.kind !== "delete") return errors.RESEND_UNKNOWN;
+  const slots = slotsOfMarks(marks);
+  const overlaps = parts.some((part) => someSlot(part.marks, (slot) => slots.has(slot)));
+  return overlaps ? errors.RESEND_UNKNOWN : undefined;
+}
+
+function marksOf(operation: Operation): KeyMarks {
+  const marks: number[] = [];
+  collectMarks(operation, marks);
+  return encodeMarks(marks);
+}
+
+function collectMarks(operation: Operation, marks: number[]): void {
+  if (operation.kind === "transaction") {
+    for (const { db, key } of operation.watched) marks.push(markOfKey(db, key));
+    for (const part of operation.operations) collectMarks(part, marks);
+  } else if (operation.kind === "guard") {
+    if ("slot" in operation.expected) marks.push(markOfSlot(operation.expected.slot));
+  } else {
+    const db = databaseOf(operation);
+    for (const key of operationKeys(operation)) marks.push(markOfKey(db, key));
+  }
+}
+
+function kindsOf(operation: Operation): string {
+  if (operation.kind === "guard") return operation.operation.kind;
+  if (operation.kind !== "transaction") return operation.kind;
+  return [operation.kind, ...operation.operations.map(kindsOf)].join(" ");
+}
+
+/**
+ * A script without declared keys can run in any group. Its receipt follows every slot that leaves, so a group has it for
+ * certain only if that group has taken slots from the one in which the script ran.
+ */
+function checkWithoutKeys(
+  { ownership }: Keyspace,
+  operation: Operation,
+  { isResent }: CommandName,
+): Reply {
+  if (operation.kind !== "eval" && operation.kind !== "transaction") return null;
+  const part = ownership.partOf(databaseOf(operation));
+  if (part === 0) return errors.MOVED;
+  return isResent && part < 1 ? errors.RESEND_UNKNOWN : null;
+}
+
+/** True if a later command of the stream has a receipt, and may have used one of the same keys. */
+function isOvertaken(known: readonly Receipt[], { offset }: CommandId, marks: KeyMarks): boolean {
+  if (marks === "") return false;
+  let comparisons = 0;
+  for (let at = known.length - 1; at >= 0; at -= 1) {
+    const later = known[at] as Receipt;
+    if (later.offset <= offset) break;
+    comparisons += Math.max(1, (marks.length / MARK_BYTES) * (later.marks.length / MARK_BYTES));
+    if (comparisons > COMPARISONS_MAX || mayShareKey(marks, later.marks)) return true;
+  }
+  return false;
+}

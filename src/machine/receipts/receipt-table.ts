@@ -1,0 +1,228 @@
+/**
+ * Stores the receipts of one group. A receipt ends when its stream releases it, when it expires, or when the memory for
+ * receipts is full. The last two raise the horizon of its user [S1].
+ */
+import type { CommandName } from "../../base/command-name.ts";
+import type { Millis, WallMillis } from "../../base/ids.ts";
+import {
+  EXPIRED_PER_ENTRY_MAX,
+  RECEIPT_KEPT_MS,
+  RECEIPTS_BYTES_MAX,
+  RECEIPTS_MEMORY_SHARE,
+} from "../../base/limits.ts";
+import type { Documents } from "../documents.ts";
+import { RowList } from "../keyspace/row-list.ts";
+import type { RowLedger } from "../row-ledger.ts";
+import { NOT_STORED } from "../row-ledger.ts";
+import { Horizons } from "./horizons.ts";
+import { MARK_BYTES } from "./key-marks.ts";
+import type { CommandId, Receipt, ReceiptContents, ReceiptRow } from "./receipt.ts";
+import { markOfReceipt, receiptBytes, toReceiptRow } from "./receipt.ts";
+
+/** A full table is reduced to this part of its limit, so that one pass over it makes room for many receipts. */
+const KEPT_WHEN_FULL = 7 / 8;
+
+class UserReceipts {
+  /** By stream, in ascending order of offset. Do not rely on the order of the streams, which can differ between replicas. */
+  readonly streams = new Map<string, Receipt[]>();
+  bytes = 0;
+}
+
+const NONE: readonly Receipt[] = [];
+
+export class ReceiptTable {
+  readonly horizons: Horizons;
+  /** Oldest first, except that receipts from another group count as new. */
+  readonly all = new RowList<Receipt>();
+  readonly #rows: RowLedger;
+  readonly #users = new Map<string, UserReceipts>();
+  #bytes = 0;
+  /** The next checkpoint writes the receipts with a higher row ID. */
+  #cleanThrough = 0;
+  #dirtySize = 0;
+
+  constructor(rows: RowLedger, documents: Documents) {
+    this.#rows = rows;
+    this.horizons = new Horizons(documents);
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  get dirtySize(): number {
+    return this.#dirtySize;
+  }
+
+  /** Returns the receipts of a stream, in ascending order of offset. */
+  ofStream({ user, stream }: CommandId): readonly Receipt[] {
+    return this.#users.get(user)?.streams.get(stream) ?? NONE;
+  }
+
+  /** Call {@link limit} afterwards. */
+  add(contents: ReceiptContents): void {
+    this.#insert(this.#rows.take(), contents);
+    this.#dirtySize += 1;
+  }
+
+  /** Drops the earlier receipts that a command releases. */
+  release({ user, stream, offset, releaseAfter, releaseThrough }: CommandName): void {
+    const owner = this.#users.get(user);
+    const receipts = owner?.streams.get(stream);
+    if (owner === undefined || receipts === undefined) return;
+    const start = firstAfter(receipts, releaseAfter);
+    const end = firstAfter(receipts, Math.min(releaseThrough, offset - 1));
+    if (start >= end) return;
+    for (let at = start; at < end; at += 1) this.#remove(owner, receipts[at] as Receipt);
+    receipts.copyWithin(start, end);
+    receipts.length -= end - start;
+    if (receipts.length === 0) this.#removeStream(owner, { user, stream });
+  }
+
+  /** Call this at the start of each entry. Receipts cause no entries of their own, so an idle group keeps them. */
+  expire(clock: { readonly nowMs: Millis; readonly wallMs: WallMillis }): void {
+    this.horizons.retireLost(clock.wallMs);
+    if (this.all.size === 0) return;
+    const due: Receipt[] = [];
+    this.all.visitAfter(
+      0,
+      (receipt) =>
+        clock.nowMs - receipt.ranMs > RECEIPT_KEPT_MS && due.push(receipt) < EXPIRED_PER_ENTRY_MAX,
+    );
+    if (due.length > 0) this.#forget(due);
+  }
+
+  /** Drops the oldest receipts of the users that have the most, so that no user can displace a smaller one's [S6]. */
+  limit(groupBytesMax: number): void {
+    const bytesMax = Math.min(groupBytesMax * RECEIPTS_MEMORY_SHARE, RECEIPTS_BYTES_MAX);
+    if (this.#bytes <= bytesMax) return;
+    const share = this.#largestShare(bytesMax * KEPT_WHEN_FULL);
+    const excess = new Map([...this.#users].map(([user, { bytes }]) => [user, bytes - share]));
+    const dropped: Receipt[] = [];
+    this.all.visitAfter(0, (receipt) => {
+      const bytes = excess.get(receipt.user) ?? 0;
+      if (bytes <= 0) return true;
+      excess.set(receipt.user, bytes - receipt.bytes);
+      dropped.push(receipt);
+      return true;
+    });
+    this.#forget(dropped);
+  }
+
+  /** Marks every row as changed. */
+  touchAll(): void {
+    this.#cleanThrough = 0;
+    this.#dirtySize = this.all.size;
+  }
+
+  /** Returns the changed rows and marks them clean. */
+  takeChanged(): ReceiptRow[] {
+    const changed: ReceiptRow[] = [];
+    this.all.visitAfter(this.#cleanThrough, (receipt) => {
+      this.#markStored(receipt);
+      changed.push(toReceiptRow(receipt));
+      return true;
+    });
+    this.#dirtySize = 0;
+    return changed;
+  }
+
+  /** Restores a checkpoint row. Rows must arrive in ascending order of row ID. Returns false if the row is invalid. */
+  restoreRow(row: ReceiptRow): boolean {
+    const [stored, ...others] = row.replies;
+    if (stored === undefined || others.length > 0) return false;
+    if (row.marks.length % MARK_BYTES !== 0) return false;
+    this.#markStored(this.#insert(row.row, { ...row, reply: stored.reply }));
+    return true;
+  }
+
+  #markStored(receipt: Receipt): void {
+    if (!receipt.isStored) this.#rows.store(NOT_STORED, markOfReceipt(receipt));
+    receipt.isStored = true;
+    this.#cleanThrough = receipt.row;
+  }
+
+  #insert(row: number, contents: ReceiptContents): Receipt {
+    const { user, stream, offset, stamp, kinds, marks, ranMs, reply } = contents;
+    const bytes = receiptBytes(contents);
+    const isStored = false;
+    const receipt = {
+      row,
+      user,
+      stream,
+      offset,
+      stamp,
+      kinds,
+      marks,
+      ranMs,
+      reply,
+      bytes,
+      isStored,
+    };
+    let owner = this.#users.get(user);
+    if (owner === undefined) this.#users.set(user, (owner = new UserReceipts()));
+    const receipts = owner.streams.get(stream);
+    if (receipts === undefined) owner.streams.set(stream, [receipt]);
+    else if ((receipts[receipts.length - 1] as Receipt).offset <= offset) receipts.push(receipt);
+    else receipts.splice(firstAfter(receipts, offset), 0, receipt);
+    this.all.append(receipt);
+    owner.bytes += bytes;
+    this.#bytes += bytes;
+    return receipt;
+  }
+
+  /** Drops receipts that were not released. */
+  #forget(receipts: readonly Receipt[]): void {
+    this.horizons.raiseUsers(receipts.map(({ user, stamp }) => [user, stamp]));
+    const dropped = new Set(receipts);
+    for (const receipt of dropped) {
+      const owner = this.#users.get(receipt.user) as UserReceipts;
+      // Each stream is filtered only once, because this also removes its other receipts from the set.
+      const kept = this.ofStream(receipt).filter((one) => {
+        if (!dropped.delete(one)) return true;
+        this.#remove(owner, one);
+        return false;
+      });
+      if (kept.length === 0) this.#removeStream(owner, receipt);
+      else owner.streams.set(receipt.stream, kept);
+    }
+  }
+
+  /** The caller must remove the receipt from its stream. */
+  #remove(owner: UserReceipts, receipt: Receipt): void {
+    this.all.remove(receipt);
+    owner.bytes -= receipt.bytes;
+    this.#bytes -= receipt.bytes;
+    if (receipt.row > this.#cleanThrough) this.#dirtySize -= 1;
+    if (receipt.isStored) this.#rows.remove(receipt.row, markOfReceipt(receipt));
+  }
+
+  #removeStream(owner: UserReceipts, { user, stream }: Pick<CommandId, "user" | "stream">): void {
+    owner.streams.delete(stream);
+    if (owner.streams.size === 0) this.#users.delete(user);
+  }
+
+  /** Returns the most bytes that each user can keep if all of them together may keep `totalBytes`. */
+  #largestShare(totalBytes: number): number {
+    const sizes = [...this.#users.values()].map(({ bytes }) => bytes).sort((a, b) => a - b);
+    let left = totalBytes;
+    for (const [at, bytes] of sizes.entries()) {
+      const share = Math.floor(left / (sizes.length - at));
+      if (bytes > share) return share;
+      left -= bytes;
+    }
+    return Infinity;
+  }
+}
+
+/** Returns the index of the first receipt with a higher offset. */
+export function firstAfter(receipts: readonly Receipt[], offset: number): number {
+  let low = 0;
+  let high = receipts.length;
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    if ((receipts[middle] as Receipt).offset <= offset) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}

@@ -1,0 +1,92 @@
+/** A receipt: the stored reply to one named write, and its checkpoint row. */
+import type { CommandName } from "../../base/command-name.ts";
+import type { Millis } from "../../base/ids.ts";
+import { RECEIPT_OVERHEAD_BYTES, RECEIPT_REPLY_BYTES_MAX } from "../../base/limits.ts";
+import type { Reply } from "../../base/reply.ts";
+import { isError } from "../../base/reply.ts";
+import type { Digest } from "../digest.ts";
+import type { StoredReply } from "../reply-content.ts";
+import { digestReply, replyBytes } from "../reply-content.ts";
+import { COPY, rowFormat } from "../row-fields.ts";
+import { markOf } from "../row-ledger.ts";
+import type { KeyMarks } from "./key-marks.ts";
+
+/** The part of a name that all copies of a command have in common. */
+export type CommandId = Pick<CommandName, "user" | "stream" | "offset" | "stamp">;
+
+export interface ReceiptContents extends CommandId {
+  /** The kind of the operation, and those of its parts. It determines the shape of the reply. */
+  readonly kinds: string;
+  readonly marks: KeyMarks;
+  /** The group time at which the command ran. */
+  readonly ranMs: Millis;
+  /** Undefined if the reply was too large to store. */
+  readonly reply: Reply | undefined;
+}
+
+export interface Receipt extends ReceiptContents {
+  readonly row: number;
+  /** The memory that the receipt counts against the limit. */
+  readonly bytes: number;
+  /** True once a checkpoint contains the row. */
+  isStored: boolean;
+}
+
+/** Releases may word an error differently, so its length is rounded up to a multiple of this. */
+const ERROR_BYTES = 512;
+
+export const RECEIPT_ROW = rowFormat(
+  (
+    fields,
+    from: Omit<ReceiptContents, "reply"> & {
+      readonly row: number;
+      readonly replies: readonly StoredReply[];
+    },
+  ) => ({
+    kind: "receipt" as const,
+    row: fields.varint(from.row),
+    user: fields.text(from.user),
+    stream: fields.text(from.stream),
+    offset: fields.varint(from.offset),
+    stamp: fields.number(from.stamp),
+    kinds: fields.text(from.kinds),
+    marks: fields.text(from.marks),
+    ranMs: fields.number(from.ranMs),
+    /** Exactly one, with the sequence number 0. */
+    replies: fields.replies(0, from.replies),
+  }),
+);
+
+export type ReceiptRow = ReturnType<typeof RECEIPT_ROW>;
+
+export function toReceiptRow(receipt: Receipt): ReceiptRow {
+  const { row, user, stream, offset, stamp, kinds, marks, ranMs, reply } = receipt;
+  const replies = [{ sequence: 0, reply }];
+  return RECEIPT_ROW(COPY, { row, user, stream, offset, stamp, kinds, marks, ranMs, replies });
+}
+
+/** Returns the reply, or undefined if it is too large for a receipt. */
+export function storableReply(reply: Reply): Reply | undefined {
+  return replyBytes(reply, RECEIPT_REPLY_BYTES_MAX) <= RECEIPT_REPLY_BYTES_MAX ? reply : undefined;
+}
+
+export function receiptBytes({ user, kinds, marks, reply = null }: ReceiptContents): number {
+  const bytes = replyBytes(reply, RECEIPT_REPLY_BYTES_MAX);
+  const charged = isError(reply) ? Math.ceil(bytes / ERROR_BYTES) * ERROR_BYTES : bytes;
+  return RECEIPT_OVERHEAD_BYTES + user.length + kinds.length + marks.length + charged;
+}
+
+/** See `row-ledger.ts`. A receipt never changes, so its row has only one version. */
+export function markOfReceipt({ row, offset, stamp, ranMs }: Receipt): number {
+  return markOf({ row, tokenCounter: offset, deadlineMs: stamp, writtenMs: ranMs });
+}
+
+/** Leaves out the text of an error, which releases may word differently. */
+export function digestReceipt(digest: Digest, receipt: Receipt): void {
+  const { row, user, stream, offset, stamp, kinds, marks, ranMs, reply } = receipt;
+  for (const number of [row, offset, stamp, ranMs]) digest.addNumber(number);
+  for (const text of [user, stream, kinds, marks]) digest.addString(text);
+  if (reply === undefined) digest.addString("too large");
+  else if (isError(reply)) digest.addString("error");
+  else digestReply(digest, reply);
+}
