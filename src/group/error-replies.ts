@@ -233,3 +233,16 @@ export const CLUSTER_STARTING = errorReply(
 export const NO_HISTORY_IN_TIME = errorReply(
   "CLUSTERDOWN the cluster is waiting for its nodes, so that history can start; nothing was changed, retry in a moment",
 );
+
+// --- Agents -----------------------------------------------------------------------------------------
+
+/** Replaces the rejection of a resent write, whose earlier copy may have run [S3]. */
+export function resendUnknown({ text }: ErrorReply): ErrorReply {
+  return errorReply(
+    `UNKNOWN the outcome is not known: the command may have run before its node failed, and its resend was rejected (${text})`,
+  );
+}
+
+export const INVALID_NAME = errorReply(
+  "ERR the agent sent an invalid stream, offset or timestamp with this command; nothing was done",
+);

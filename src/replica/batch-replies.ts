@@ -50,7 +50,7 @@ export class BatchReplies {
     if (batch === null) return;
     const { reads, events, hooks } = this.#parts;
     const { alone, machine } = this.#group;
-    const { operations, sinks, origins, abandoned } = batch;
+    const { operations, sinks, origins, names, abandoned } = batch;
     reads.confirmThrough(index);
     for (const reply of replies) {
       const position = this.#nextWrite;
@@ -59,7 +59,8 @@ export class BatchReplies {
       const origin = origins[this.#nextOrigin];
       const forwarded = origin?.index === position;
       const operation = operations[position];
-      if (!alone && operation !== undefined) {
+      // A resent write would look like a client that sends the same request to two nodes.
+      if (!alone && operation !== undefined && names?.[position]?.isResent !== true) {
         hooks.writeApplied(operation, forwarded ? origin.node : this.#context.self, reply);
       }
       // EVALSHA inside MULTI looks the script up in the replica of the client's node.

@@ -7,9 +7,11 @@
  */
 import { present } from "../base/assert.ts";
 import type { ClientIdentity } from "../base/client-identity.ts";
+import type { CommandName } from "../base/command-name.ts";
 import type { LogIndex, Millis, WallMillis } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
 import { READ_STALLED } from "../group/error-replies.ts";
+import { isNoOp, NO_OP } from "../group/no-op.ts";
 import type { OperationOrigin } from "../machine/entry.ts";
 import type { PlacedRead } from "../machine/machine.ts";
 import type { Operation } from "../machine/operation.ts";
@@ -30,9 +32,14 @@ export interface Arrival {
   round: number | null;
 }
 
+/** The size of an encoded name without its user. */
+const NAME_BYTES = 48;
+
 export class Batch {
   readonly operations: Operation[] = [];
   readonly clients: ClientIdentity[] = [];
+  /** See `Entry.names`. The list may be shorter than {@link operations}. */
+  names: (CommandName | undefined)[] | undefined;
   readonly sinks: ReplySink[] = [];
   readonly reads: (PlacedRead & { arrival: Arrival | null })[] = [];
   readonly readSinks: ReplySink[] = [];
@@ -56,11 +63,27 @@ export class Batch {
   add(operation: Operation, sink: ReplySink): number {
     this.operations.push(operation);
     this.sinks.push(sink);
-    const client = sink.context?.client ?? "";
+    const { context } = sink;
+    const client = context?.client ?? "";
+    const name = context?.name ?? null;
     this.clients.push(client);
-    const bytes = sizeOf(operation) + client.length;
+    let bytes = sizeOf(operation) + client.length;
+    if (name !== null && !isNoOp(operation)) bytes += this.#nameLast(name);
     this.bytes += bytes;
     return bytes;
+  }
+
+  /** Turns an operation into a no-op. It loses its name, because its receipt would hide that the write has not run. */
+  cancel(index: number): void {
+    this.operations[index] = NO_OP;
+    if (this.names?.[index] !== undefined) this.names[index] = undefined;
+  }
+
+  #nameLast(name: CommandName): number {
+    const names = (this.names ??= []);
+    while (names.length < this.operations.length - 1) names.push(undefined);
+    names.push(name);
+    return NAME_BYTES + name.user.length;
   }
 
   /** Like {@link add}, for an operation that a node has forwarded. */

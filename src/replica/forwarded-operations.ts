@@ -6,6 +6,7 @@
  * has stored for it.
  */
 import type { ClientIdentity } from "../base/client-identity.ts";
+import type { CommandName } from "../base/command-name.ts";
 import type { NodeId } from "../base/ids.ts";
 import { PEER_REPLY_BYTES_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
@@ -43,6 +44,7 @@ class ForwardedSink implements OriginSink, RequestContext {
   readonly attempt: number;
   readonly read: boolean;
   readonly client: ClientIdentity | undefined;
+  readonly name: CommandName | null;
   readonly #owner: ForwardedOperations;
 
   constructor(owner: ForwardedOperations, origin: NodeId, message: ForwardMessage) {
@@ -53,6 +55,7 @@ class ForwardedSink implements OriginSink, RequestContext {
     this.attempt = message.attempt;
     this.read = message.read;
     this.client = message.client;
+    this.name = message.name ?? null;
   }
 
   get context(): RequestContext {
@@ -117,7 +120,7 @@ export class ForwardedOperations {
     const name = { node: from, boot, sequence, floor };
     if (origin.boot > boot || origin.running.has(sequence)) {
       // The origin cancels a write by resending its sequence number with a no-op.
-      if (isNoOp(operation)) this.#proposals.replace(name, operation);
+      if (isNoOp(operation)) this.#proposals.cancel(name);
       return;
     }
     const sink = new ForwardedSink(this, from, message);

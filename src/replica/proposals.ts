@@ -150,12 +150,12 @@ export class Proposals {
     return batch;
   }
 
-  /** Replaces a forwarded operation, unless it has already been proposed. */
-  replace({ node, boot, sequence }: OriginName, operation: Operation): void {
-    for (const { origins, operations } of [...this.#lost, ...this.#waiting]) {
-      for (const origin of origins) {
+  /** Replaces a forwarded operation with a no-op, unless it has already been proposed. */
+  cancel({ node, boot, sequence }: OriginName): void {
+    for (const batch of [...this.#lost, ...this.#waiting]) {
+      for (const origin of batch.origins) {
         if (origin.sequence !== sequence || origin.node !== node || origin.boot !== boot) continue;
-        operations[origin.index] = operation;
+        batch.cancel(origin.index);
       }
     }
   }
@@ -180,7 +180,11 @@ export class Proposals {
     this.#lastProposed = batch;
     batch.proposedReads = batch.reads.length;
     const proposal = stamp.named ? this.#nextName() : null;
-    const { level, stateBytesMax } = stamp;
+    const { stateBytesMax } = stamp;
+    const { names } = batch;
+    // A node sends names only once group 0 has their feature level. This group may be unable to raise its own while a
+    // node is down.
+    const level = names === undefined ? stamp.level : Math.max(stamp.level, FEATURES.receipts);
     const isBounded =
       level >= FEATURES.stateBytesMax && stateBytesMax < machine.inspect.stateBytesMax;
     const redlockQuorum = quorumToLog(machine, batch.operations, stamp);
@@ -196,6 +200,7 @@ export class Proposals {
       // force.
       clients:
         Math.max(level, machine.level) >= FEATURES.clientIdentity ? batch.clients : undefined,
+      names,
       proposal,
       origins: batch.origins.length === 0 ? NO_ORIGINS : batch.origins,
       ...(isBounded ? { stateBytesMax } : {}),

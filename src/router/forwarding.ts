@@ -12,7 +12,7 @@
  *
  * A client may disconnect and retry on another node. Its write is then resent as a no-op with the same sequence number,
  * and the state machine executes only the version that it sees first. A leader that has not proposed the original yet
- * replaces it: see `Proposals.replace`.
+ * replaces it: see `Proposals.cancel`.
  */
 import { present, unreachable } from "../base/assert.ts";
 import { backOff } from "../base/backoff.ts";
@@ -510,6 +510,7 @@ export class ForwardQueue implements ForwardPort {
       deadlineMs,
       operation: downgrade(operation, level),
       client: read || level < FEATURES.clientIdentity ? undefined : item.context?.client,
+      name: read || operation === NO_OP ? undefined : (item.context?.name ?? undefined),
     });
     if (this.#context.traces) item.context?.trace?.reached("forwarded", { node: leader });
   }

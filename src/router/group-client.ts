@@ -1,4 +1,6 @@
 /** Sends the requests for one group to the local replica if that is the leader, and otherwise to the leader's node. */
+import type { CommandName } from "../base/command-name.ts";
+import { isValidName } from "../base/command-name.ts";
 import type { Ballot, GroupId, Millis, NodeId } from "../base/ids.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import { BOOTSTRAP_WAIT_MS, bootstrapLevel } from "../group/bootstrap-level.ts";
@@ -18,6 +20,7 @@ import type { AcquireTimer } from "./acquire-timer.ts";
 import type { ForwardQueue } from "./forwarding.ts";
 import type { NodeContext } from "./node-context.ts";
 import type { RemoteGroup } from "./remote/remote-group.ts";
+import { rejectionOfWrite } from "./resends.ts";
 import type { Scripts } from "./scripts.ts";
 
 type ClientContext = PeerContext & Pick<NodeContext, "catalog" | "group">;
@@ -130,9 +133,11 @@ export class GroupClient implements Group {
   }
 
   write(operation: Operation, sink: ReplySink): void {
-    const error = this.writeError ?? this.#levelError(operation);
+    const { context } = sink;
+    const error =
+      this.writeError ?? this.#levelError(operation) ?? this.#nameError(context?.name ?? null);
     if (error !== null) {
-      sink.resolve(error);
+      sink.resolve(rejectionOfWrite(context, error));
       return;
     }
     const timed = this.#timer.isDue
@@ -161,6 +166,14 @@ export class GroupClient implements Group {
     if (!operation.kind.startsWith("lock-")) return errors.levelNotInUse(level);
     if (this.#awaitBootstrapLevel(level)) return errors.CLUSTER_STARTING;
     return errors.lockOptionNotInUse("sequence" in operation ? "SEQ" : "TOKEN", level);
+  }
+
+  /** A named write never runs without its name. */
+  #nameError(name: CommandName | null): ErrorReply | null {
+    if (name === null) return null;
+    if (!isValidName(name)) return errors.INVALID_NAME;
+    const isSupported = this.#context.group(0).summary.level >= FEATURES.receipts;
+    return isSupported ? null : errors.levelNotInUse(FEATURES.receipts);
   }
 
   /** Prompts the leader of a new cluster to raise the level without the missing members. False if it will not. */

@@ -6,6 +6,7 @@ import type { Reply } from "../base/reply.ts";
 import { slotsOf } from "../machine/operations/table.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { ReplySink, RequestContext } from "../group/request.ts";
+import { rejectionOfWrite, resultOfWrite } from "./resends.ts";
 
 /**
  * Routes an operation that has no keys to the group of a lock: by `ticket` (a `ticketId`), or by `key` if
@@ -263,5 +264,15 @@ export class RoutedRequest implements ReplySink {
 
   resolve(reply: Reply): void {
     this.#onReply(this, reply);
+  }
+
+  /** Passes the group's final reply to the caller. */
+  finish(reply: Reply): void {
+    this.sink.resolve(this.method === "write" ? resultOfWrite(this.context, reply) : reply);
+  }
+
+  /** Passes a reply of the router itself to the caller. */
+  answer(reply: Reply): void {
+    this.sink.resolve(this.method === "write" ? rejectionOfWrite(this.context, reply) : reply);
   }
 }

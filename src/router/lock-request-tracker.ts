@@ -13,6 +13,7 @@ import { keySlot } from "../base/key-slots.ts";
 import { LOCK_REQUESTS_ASKED_MAX, LOCK_REQUESTS_CONNECTION_MAX } from "../base/limits.ts";
 import { isError } from "../base/reply.ts";
 import * as errors from "../group/error-replies.ts";
+import { RESEND_UNKNOWN } from "../machine/error-replies.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import { elementOperation } from "../machine/locks/pops/elements.ts";
 import type { RequestState } from "../machine/locks/find-request.ts";
@@ -33,6 +34,7 @@ import { grantAfter, isWait } from "./lock-replies.ts";
 import type { RequestHost } from "./lock-request.ts";
 import { LockRequest } from "./lock-request.ts";
 import type { LockSession } from "./lock-session.ts";
+import { hasReceipt, isResent } from "./resends.ts";
 import { NO_GROUP } from "./routes.ts";
 import { promptMs } from "./staleness-guard.ts";
 
@@ -75,6 +77,10 @@ export class LockRequestTracker implements RequestHost {
     { group, operation }: { readonly group: GroupId; readonly operation: LockRequestOperation },
     sink: RoutedSink,
   ): LockRequest | null {
+    if (isResent(sink.context) && !hasReceipt(operation)) {
+      sink.resolve(RESEND_UNKNOWN);
+      return null;
+    }
     const isFull = !this.table.acceptsWait || this.cleanups.full;
     if (isWait(operation) && (isFull || session.requests.size >= LOCK_REQUESTS_CONNECTION_MAX)) {
       sink.resolve(errors.TOO_MANY_LOCK_REQUESTS);

@@ -12,7 +12,10 @@
  * queue and releases whatever it was granted in the meantime. A client never receives a grant that is being withdrawn,
  * and an element is delivered or put back at most once. Withdrawing an NX request releases nothing, so its grant is
  * always passed on to its `NxWait`.
+ *
+ * A request with a name is never withdrawn, because another node may deliver its grant from the receipt.
  */
+import type { CommandName } from "../base/command-name.ts";
 import { NOT_IN_HEAP } from "../base/heap.ts";
 import type { GroupId, Millis } from "../base/ids.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
@@ -37,6 +40,7 @@ import type { NodeContext } from "./node-context.ts";
 import type { LockRequestOperation } from "./lock-replies.ts";
 import { grantAfter, isNegative, isWait, spentGrant, ticketState } from "./lock-replies.ts";
 import type { LockSession } from "./lock-session.ts";
+import { hasReceipt } from "./resends.ts";
 import { promptMs } from "./staleness-guard.ts";
 
 /** A grant that the client has not received yet. Its lease started at `sinceMs` (boot time) or later. */
@@ -119,6 +123,8 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
   readonly key: string = "";
   /** The id of the ticket whose grant is claimed, or 0. */
   readonly ticket: number = 0;
+  /** Null unless the request came through an agent and gets a receipt. */
+  readonly name: CommandName | null = null;
   /** True if the group may queue the request while the client waits. */
   readonly waits: boolean = false;
   readonly deadlineTick: number = 0;
@@ -158,6 +164,7 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     this.key = subject.kind === "lock-acquire" ? subject.key : (subject.keys[0] ?? "");
     if (subject.kind !== "lock-acquire") this.#keys = subject.keys;
     this.waits = isWait(subject);
+    if (hasReceipt(subject)) this.name = sink.context?.name ?? null;
     if (this.waits) this.#askedMs = host.context.clock.boottimeMs();
     this.deadlineTick = tick + Math.ceil(subject.waitMs / timings.tickMs) + requestTicks;
     if (subject.kind === "element") this.#pop = subject;
@@ -412,7 +419,7 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     }
     const { hasClient } = this;
     this.#finish(reply);
-    if (hasClient) return;
+    if (hasClient || this.name !== null) return;
     // The grant stays if it ends with the session anyway, or if the client has reconnected and can ask for it again.
     const isKept = this.#isBound || isElsewhere || sessions.isOpen(this.session.id);
     if (this.ticket !== 0 || !isKept) this.#withdrawAfterGrace();
@@ -461,6 +468,7 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     if (this.#state.kind === "cancelling" && this.#state.error === errors.WAIT_LOST)
       this.#finish(reply);
     else this.#answer(reply);
+    if (this.name !== null) return;
     if (this.#pop !== null) {
       this.#state = { kind: "reclaiming", progress };
       this.#host.table.addWait(this, false);
@@ -474,7 +482,7 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
   /** Cancels the request in its group, and replies once that is done. `isGivenUp` is true for CLIENT UNBLOCK. */
   #cancel(error: ErrorReply | null, { isGivenUp } = { isGivenUp: false }): void {
     const progress = this.#progress;
-    if (progress === null || progress !== this.#state) return;
+    if (progress === null || progress !== this.#state || this.name !== null) return;
     const grant = progress.kind === "queued" ? progress.grant : null;
     this.#state = { kind: "cancelling", error, grant, progress };
     const withdrawal = this.#withdrawal();

@@ -21,7 +21,9 @@ import {
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import { CROSS_SLOT, NO_MOVES_YET } from "../commands/error-replies.ts";
+import { wrapSink } from "../group/request.ts";
 import { FOREIGN_KEY, MOVED } from "../machine/error-replies.ts";
+import { FEATURES } from "../machine/feature-level.ts";
 import { findTicketOperation } from "../machine/locks/tickets/tickets.ts";
 import { guarded } from "../machine/moves/guard.ts";
 import { databaseOf, needsGuard, sizeOf } from "../machine/operations/table.ts";
@@ -37,6 +39,7 @@ import type { Departures } from "./departures.ts";
 import type { EveryGroup } from "./every-group.ts";
 import type { Lane, RoutedSink, SendMethod } from "./lane.ts";
 import { RoutedRequest } from "./lane.ts";
+import { inStreamOrder } from "./resends.ts";
 import { NO_GROUP } from "./routes.ts";
 import { ScriptReach } from "./script-reach.ts";
 import { isSplittable, split } from "./split.ts";
@@ -70,6 +73,11 @@ export class Router {
     this.#ties = context.options.ties === false ? null : new Ties(context, departures, onRefused);
   }
 
+  /** True once all nodes can run named commands at most once. It then stays true. */
+  get supportsReceipts(): boolean {
+    return this.#context.group(0).summary.level >= FEATURES.receipts;
+  }
+
   /**
    * Routes and sends an operation. `group` is its current route, or {@link NO_GROUP}. Once slots have moved, an
    * operation without keys is routed by `sink.anchor` instead.
@@ -87,7 +95,7 @@ export class Router {
     if (isKnown && lane.parked.length === 0 && this.#canSend(request)) {
       this.#dispatch(request, group);
     } else if (this.#load.full) {
-      sink.resolve(errors.TOO_MANY_IN_FLIGHT);
+      request.answer(errors.TOO_MANY_IN_FLIGHT);
     } else {
       this.#park(request, lane.parked.length);
       if (lane.parked.length === 1) this.#advance(lane);
@@ -164,7 +172,10 @@ export class Router {
     lane.recordSent(request);
     if (this.#context.groups.length > 1) lane.reserveSlots(request);
     request.sink.sentTo?.(group);
-    this.#context.group(group)[request.method](this.#operationFor(request, group), request);
+    const { method } = request;
+    const operation = this.#operationFor(request, group);
+    const sent = method === "write" ? operation : inStreamOrder(request.context, operation);
+    this.#context.group(group)[method](sent, request);
   }
 
   #operationFor(request: RoutedRequest, group: GroupId): Operation {
@@ -192,7 +203,7 @@ export class Router {
     if (lane.isExclusive && !mayHaveFailed(reply)) lane.progressTick = this.#context.tick;
     lane.recordReply(request, !hasBounced);
     if (hasBounced) this.#bounced(request, reply);
-    else request.sink.resolve(reply);
+    else request.finish(reply);
     if (lane.parked.length === 0) return;
     this.#advance(lane);
     this.#ties?.ask();
@@ -209,7 +220,7 @@ export class Router {
       else this.#addSlot(request, needed);
     }
     if (request.reruns > SCRIPT_RERUNS_MAX) {
-      request.sink.resolve(errors.TOO_MANY_FOREIGN_KEYS);
+      request.answer(errors.TOO_MANY_FOREIGN_KEYS);
       return;
     }
     lane.version = -1;
@@ -228,7 +239,7 @@ export class Router {
 
   #park(request: RoutedRequest, index: number): void {
     if (this.#context.isStopping) {
-      request.sink.resolve(errors.STOPPING);
+      request.answer(errors.STOPPING);
       return;
     }
     request.lane.parked.splice(index, 0, request);
@@ -269,7 +280,7 @@ export class Router {
     const { lane, operation, sink } = request;
     const { routes } = this.#context;
     if (request.method === "write" && sink.context?.isAbandoned === true) {
-      this.#takeFirst(lane).sink.resolve(errors.GIVEN_UP);
+      this.#takeFirst(lane).answer(errors.GIVEN_UP);
       return true;
     }
     // The request just got a "moved" reply, and this node's routes do not show that move yet.
@@ -285,14 +296,14 @@ export class Router {
     if (foreign !== null) {
       // A transaction without keys names no database, so it may come from any tenant.
       if (first === undefined) this.#dispatch(this.#takeFirst(lane), 0);
-      else this.#takeFirst(lane).sink.resolve(foreign);
+      else this.#takeFirst(lane).answer(foreign);
       return true;
     }
     const group = routes.groupOfSlots(slots, db);
     // If the request's slots must be moved into one group, reject it only after that move, so that
     // the client's retry finds them together.
     if ((group !== NO_GROUP || isSplittable(operation)) && lane.hasConflictAfter(request)) {
-      this.#takeFirst(lane).sink.resolve(MOVED);
+      this.#takeFirst(lane).answer(MOVED);
       return true;
     }
     if (group !== NO_GROUP) {
@@ -304,16 +315,20 @@ export class Router {
     // Split a batch of lock renewals even with `--ties no`, because its client would otherwise lose all of its
     // locks.
     if (this.#ties === null && !(operation.kind === "eval" && isSplittable(operation))) {
-      this.#takeFirst(lane).sink.resolve(request.reruns > 0 ? FOREIGN_KEY : CROSS_SLOT);
+      this.#takeFirst(lane).answer(request.reruns > 0 ? FOREIGN_KEY : CROSS_SLOT);
       return true;
     }
     if (!isSplittable(operation)) {
       if (!this.#departures.hasOlderMember) return false;
-      this.#takeFirst(lane).sink.resolve(NO_MOVES_YET);
+      this.#takeFirst(lane).answer(NO_MOVES_YET);
       return true;
     }
     this.#takeFirst(lane);
-    for (const part of split(operation, sink, (db, key) => routes.groupOf(db, key))) {
+    // An error of one part of a DEL says nothing about the others.
+    const merged = wrapSink(sink, (reply) =>
+      operation.kind === "delete" ? request.answer(reply) : request.finish(reply),
+    );
+    for (const part of split(operation, merged, (db, key) => routes.groupOf(db, key))) {
       const child = new RoutedRequest(part.operation, request.method, part.sink, this.#onReply);
       child.number = request.number;
       child.group = request.group;
@@ -360,9 +375,9 @@ export class Router {
     const rejected = lane.parked.filter(isRejected);
     if (rejected.length > 0) lane.parked = lane.parked.filter((request) => !isRejected(request));
     if (lane.parked.length === 0) this.#stalled.delete(lane);
-    for (const { operation, sink } of rejected) {
-      this.#load.remove(1, sizeOf(operation));
-      sink.resolve(reply);
+    for (const request of rejected) {
+      this.#load.remove(1, sizeOf(request.operation));
+      request.answer(reply);
     }
   }
 }

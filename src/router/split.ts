@@ -8,9 +8,8 @@ import { isError } from "../base/reply.ts";
 import { firstError, mergeOk, mergeSum } from "../commands/plans.ts";
 import type { EvalOperation, KeysOperation, Operation } from "../machine/operation.ts";
 import { groupBy } from "../base/group-by.ts";
-import { wrapSink } from "../group/request.ts";
 import { batchItemsOf, batchOf } from "./batch-scripts.ts";
-import type { RoutedSink } from "./lane.ts";
+import type { ClientContext, RoutedSink } from "./lane.ts";
 
 type Splittable = KeysOperation | EvalOperation;
 
@@ -41,6 +40,8 @@ export function split(
       ? mergeOk(replies)
       : mergeSum(replies);
   };
+  // A batch of renewals is idempotent. Without a name it runs again, however another node has split it.
+  const context = operation.kind === "eval" ? withoutName(sink.context) : sink.context;
   return [...byGroup.values()].map((entries) => {
     const own = entries.map(([, item]) => item);
     return {
@@ -48,13 +49,30 @@ export function split(
         operation.kind === "eval"
           ? batchOf(operation, own)
           : { ...operation, keys: own.flatMap(({ keys }) => keys) },
-      sink: wrapSink(sink, (reply) => {
-        if (Array.isArray(reply)) {
-          for (const [at, [index]] of entries.entries())
-            values[index] = (reply[at] ?? null) as Reply;
-        }
-        if (replies.push(reply) === byGroup.size) sink.resolve(merged());
-      }),
+      sink: {
+        context,
+        resolve: (reply: Reply) => {
+          if (Array.isArray(reply)) {
+            for (const [at, [index]] of entries.entries())
+              values[index] = (reply[at] ?? null) as Reply;
+          }
+          if (replies.push(reply) === byGroup.size) sink.resolve(merged());
+        },
+      },
     };
   });
+}
+
+function withoutName(context: ClientContext | undefined): ClientContext | undefined {
+  if ((context?.name ?? null) === null) return context;
+  const { client, lane, witness = null, trace = null } = context as ClientContext;
+  return {
+    client,
+    lane,
+    witness,
+    trace,
+    get isAbandoned() {
+      return context?.isAbandoned === true;
+    },
+  };
 }

@@ -5,10 +5,13 @@ import type { EveryGroupPlan, GroupPlan, StepsPlan } from "../commands/plan.ts";
 import type { NodeCore } from "../core/node-core.ts";
 import type { GroupsSink } from "../group/request.ts";
 import { onBehalfOf } from "../group/request.ts";
+import { RESEND_UNKNOWN } from "../machine/error-replies.ts";
+import type { Operation } from "../machine/operation.ts";
 import { isWrite } from "../machine/operations/table.ts";
 import { isMoved } from "../machine/results.ts";
 import type { RoutedSink, SendMethod } from "../router/lane.ts";
 import { aboutTicket } from "../router/lane.ts";
+import { isResent } from "../router/resends.ts";
 
 export function sendToGroup(
   node: NodeCore,
@@ -17,6 +20,7 @@ export function sendToGroup(
   sink: RoutedSink,
 ): void {
   const { group, operation, ticket, afterMoves, finish = (reply: Reply) => reply } = plan;
+  if (ticket === undefined && rejectsResend(operation, sink)) return;
   const finishing: RoutedSink = {
     context: sink.context,
     isOvertaken: sink.context?.lane?.watchWrites(),
@@ -30,6 +34,7 @@ export function sendToGroup(
 }
 
 export function sendToAll(node: NodeCore, plan: EveryGroupPlan, sink: RoutedSink): void {
+  if (rejectsResend(plan.operation, sink)) return;
   const { everyGroup } = node;
   const merging: GroupsSink = {
     context: sink.context,
@@ -43,6 +48,11 @@ export function sendToAll(node: NodeCore, plan: EveryGroupPlan, sink: RoutedSink
 }
 
 export function runSteps(node: NodeCore, { first, next }: StepsPlan, sink: RoutedSink): void {
+  // Any step may write.
+  if (isResent(sink.context)) {
+    sink.resolve(RESEND_UNKNOWN);
+    return;
+  }
   const step: RoutedSink = {
     context: onBehalfOf(sink),
     resolve: (reply) => {
@@ -57,4 +67,12 @@ export function runSteps(node: NodeCore, { first, next }: StepsPlan, sink: Route
   };
   if (first.kind === "every-group") sendToAll(node, first, step);
   else sendToGroup(node, first, isWrite(first.operation) ? "write" : "readBehindWrites", step);
+}
+
+/** A write that is not routed by its keys may have run without a receipt. Only SCRIPT LOAD is safe to repeat. */
+function rejectsResend(operation: Operation, sink: RoutedSink): boolean {
+  if (!isResent(sink.context) || !isWrite(operation)) return false;
+  if (operation.kind === "script-load") return false;
+  sink.resolve(RESEND_UNKNOWN);
+  return true;
 }

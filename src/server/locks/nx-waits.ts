@@ -82,7 +82,9 @@ export class NxWaits {
         return;
       }
       const isLast = connection.session.commandsProcessed === commandsProcessed;
-      this.#queue(attempt, isLast && connection.isQuiet, connection, pending);
+      // The receipt of a named attempt says "busy", so a grant after a wait would be lost if the agent resent it.
+      const isNamed = (pending.context.name ?? null) !== null;
+      this.#queue(attempt, isLast && connection.isQuiet && !isNamed, connection, pending);
     };
     return { context: pending, resolve };
   }
