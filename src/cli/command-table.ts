@@ -40,6 +40,8 @@ interface Command {
   /** Commands are loaded on demand, so that help and version do not pay for the logger and the storage engine. */
   readonly load: () => Promise<(argv: readonly string[]) => Promise<void>>;
   readonly needsPosix?: true;
+  /** Set for a command that most users never need. The help lists these last. */
+  readonly isAdvanced?: true;
   /** The text of `paxlock help NAME`. That of `serve` is generated from the server's options. */
   readonly page: Page | "server options";
 }
@@ -194,6 +196,7 @@ export const COMMANDS: readonly Command[] = [
   {
     name: "log",
     summary: "Prints the log of a stopped node: paxlock log dump --dir ./paxlock-data.",
+    isAdvanced: true,
     load: async () => (await import("./log-dump.ts")).log,
     page: {
       command: LOG_DUMP_COMMAND,
@@ -311,6 +314,7 @@ export const COMMANDS: readonly Command[] = [
   {
     name: "move",
     summary: "Moves a key, hash slots or a tenant to another group while clients use them.",
+    isAdvanced: true,
     load: async () => (await import("./admin/move.ts")).move,
     page: {
       command: MOVE_COMMAND,
@@ -348,6 +352,7 @@ export const COMMANDS: readonly Command[] = [
   {
     name: "import",
     summary: "Moves live locks from Redis: paxlock import redis://old-host:6379.",
+    isAdvanced: true,
     load: async () => (await import("./import/import.ts")).importLocks,
     page: {
       command: IMPORT_COMMAND,
@@ -365,6 +370,7 @@ export const COMMANDS: readonly Command[] = [
   {
     name: "split",
     summary: "Splits a cluster in two: some nodes leave with some tenants.",
+    isAdvanced: true,
     load: async () => (await import("./admin/split.ts")).split,
     page: {
       command: SPLIT_COMMAND,
@@ -405,6 +411,7 @@ export const COMMANDS: readonly Command[] = [
   {
     name: "abandon",
     summary: "Gives up a group that has lost its majority, and recovers its hash slots.",
+    isAdvanced: true,
     load: async () => (await import("./admin/abandon.ts")).abandon,
     page: {
       command: ABANDON_COMMAND,
@@ -421,6 +428,7 @@ export const COMMANDS: readonly Command[] = [
   {
     name: "verify",
     summary: "Compares the whole state of all replicas while the cluster keeps serving.",
+    isAdvanced: true,
     load: async () => (await import("./admin/verify.ts")).verify,
     page: {
       command: VERIFY_COMMAND,

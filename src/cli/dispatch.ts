@@ -42,16 +42,16 @@ async function run(argv: readonly string[]): Promise<void> {
       const found = COMMANDS.find(({ name }) => name === command);
       if (found === undefined) throw new UsageError(unknownCommand(command));
       const problem = found.needsPosix ? platformProblem(`paxlock ${command}`) : null;
-      if (asksForHelp(rest)) help([command]);
+      if (asksForHelp(rest)) help([command, ...rest]);
       else if (problem !== null) throw new CommandFailed(problem);
       else await (await found.load())(rest);
     }
   }
 }
 
-function help(topics: readonly string[]): void {
-  const [topic = "help"] = topics;
-  const text = commandHelp(topic);
+function help(words: readonly string[]): void {
+  const topic = words.find((word) => word !== "--all") ?? "help";
+  const text = commandHelp(topic, words.includes("--all"));
   if (text === null) throw new UsageError(unknownCommand(topic));
   process.stdout.write(text);
 }

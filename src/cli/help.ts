@@ -1,10 +1,33 @@
 /** Generates the output of `paxlock --help` and `paxlock help <command>` from the command and option tables. */
-import type { Option } from "../config/options.ts";
+import type { Option, OptionName } from "../config/options.ts";
 import { environmentName, OPTIONS, SECTIONS } from "../config/options.ts";
 import { describeBounds, describeDefault, describeUnit } from "../config/values.ts";
 import { COMMANDS, type Page } from "./command-table.ts";
 
 const WIDTH = 92;
+
+/** The options that `paxlock help serve` shows without `--all`: those of a production node, and a few for a trial. */
+const COMMON_OPTIONS: ReadonlySet<string> = new Set<OptionName>([
+  ...(["port", "bind", "sentinel-port", "cluster-port", "http-port", "https-port"] as const),
+  ...([
+    "tls-port",
+    "tls-cert-file",
+    "tls-key-file",
+    "tls-ca-cert-file",
+    "tls-auth-clients",
+  ] as const),
+  ...([
+    "dir",
+    "node-id",
+    "cluster-id",
+    "peers",
+    "join",
+    "bootstrap",
+    "hold-feature-level",
+  ] as const),
+  ...(["peer-tls-cert", "peer-tls-key", "peer-tls-ca"] as const),
+  ...(["requirepass-file", "log-level", "history", "config"] as const),
+]);
 
 /** The summary of every command, including `help`. */
 export const SUMMARIES: ReadonlyMap<string, string> = new Map([
@@ -15,13 +38,21 @@ export const SUMMARIES: ReadonlyMap<string, string> = new Map([
 /** The text of `paxlock --help`. */
 export function generalHelp(): string {
   const width = Math.max(...[...SUMMARIES.keys()].map((name) => name.length)) + 2;
+  const advanced = COMMANDS.filter(({ isAdvanced }) => isAdvanced).map(({ name }) => name);
+  const lines = (isAdvanced: boolean): string[] =>
+    [...SUMMARIES]
+      .filter(([name]) => advanced.includes(name) === isAdvanced)
+      .map(([name, meaning]) => `  ${name.padEnd(width)}${meaning}`);
   return [
     "paxlock: a distributed lock server that speaks the Redis protocol.",
     "",
     "Usage: paxlock <command> [options]",
     "",
-    "Commands:",
-    ...[...SUMMARIES].map(([name, meaning]) => `  ${name.padEnd(width)}${meaning}`),
+    "Everyday commands:",
+    ...lines(false),
+    "",
+    "Advanced commands:",
+    ...lines(true),
     "",
     "Options:",
     "  -h, --help     Prints this help, or the help of the given command.",
@@ -38,12 +69,12 @@ export function generalHelp(): string {
   ].join("\n");
 }
 
-/** Returns the help page of a command, or null for an unknown command. */
-export function commandHelp(name: string): string | null {
+/** Returns the help page of a command, or null for an unknown command. `showsAll` includes the rare options of serve. */
+export function commandHelp(name: string, showsAll = false): string | null {
   if (name === "help") return generalHelp();
   const page = COMMANDS.find((command) => command.name === name)?.page;
   if (page === undefined) return null;
-  return page === "server options" ? serveHelp() : pageText(page);
+  return page === "server options" ? serveHelp(showsAll) : pageText(page);
 }
 
 function pageText({ command, does, usage, paragraphs }: Page): string {
@@ -64,8 +95,8 @@ function pageText({ command, does, usage, paragraphs }: Page): string {
   return `${lines.join("\n")}\n`;
 }
 
-/** The text of `paxlock help serve`: every option with its unit, default, range and risk. */
-export function serveHelp(): string {
+/** The text of `paxlock help serve`: the options with their units, defaults, ranges and risks. */
+export function serveHelp(showsAll = false): string {
   const lines = [
     "paxlock serve: starts a node.",
     "",
@@ -86,12 +117,14 @@ export function serveHelp(): string {
       "",
     ),
   ];
+  const shown = OPTIONS.filter(({ name }) => showsAll || COMMON_OPTIONS.has(name));
   for (const section of SECTIONS) {
-    lines.push("", `${section}:`);
-    for (const option of OPTIONS) {
-      if (option.section === section) lines.push("", ...optionHelp(option));
-    }
+    const options = shown.filter((option) => option.section === section);
+    if (options.length > 0) lines.push("", `${section}:`);
+    for (const option of options) lines.push("", ...optionHelp(option));
   }
+  const hidden = OPTIONS.length - shown.length;
+  if (hidden > 0) lines.push("", `To see ${hidden} more options, run "paxlock help serve --all".`);
   return `${lines.join("\n")}\n`;
 }
 

@@ -12,7 +12,7 @@ import { suite } from "../support/suite.ts";
 const options: readonly Option[] = OPTIONS;
 
 function allHelp(): string {
-  const own = COMMANDS.map(({ name }) => commandHelp(name));
+  const own = COMMANDS.map(({ name }) => commandHelp(name, true));
   return [generalHelp(), ...own].join("\n");
 }
 
@@ -24,8 +24,17 @@ suite("cli/help", (test) => {
     }
   });
 
-  test("the help of serve includes every field of every option definition", () => {
-    const text = serveHelp().replaceAll(/\s+/g, " ");
+  test("without --all, the help of serve shows the common options and counts the others", () => {
+    const shown = serveHelp().match(/^ {2}--\S+/gm) ?? [];
+    assert.is(shown.length, 25);
+    assert.match(
+      serveHelp(),
+      `${options.length - 25} more options, run "paxlock help serve --all"`,
+    );
+  });
+
+  test("with --all, the help of serve includes every field of every option definition", () => {
+    const text = serveHelp(true).replaceAll(/\s+/g, " ");
     for (const option of options) {
       const parts = [
         `--${option.name} <${option.placeholder}> ${environmentName(option)} ${option.meaning}`,

@@ -40,7 +40,7 @@ export const NETWORK_OPTIONS = [
     ...PORT,
     default: 6379,
     meaning: "TCP port for Redis clients.",
-    zero: "any free port, which is printed at startup",
+    zero: "no plaintext port if tls-port is set, and otherwise any free port, which is printed at startup",
     danger: "Clients must use this port.",
   },
   {
