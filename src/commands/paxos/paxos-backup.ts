@@ -64,7 +64,7 @@ export const backupSpec = adminCommand({
   complexity: "O(N) in the number of groups for BEGIN, otherwise O(1)",
   level: FEATURES.backup,
   summary:
-    "Reads the whole cluster, including password hashes, for paxlock backup. BEGIN opens a snapshot of each group, or with PARTIAL of each group that has a leader. READ returns a block of a snapshot, CLOSE discards a snapshot, and DONE records the time of a completed backup",
+    "Internal: sent by paxlock backup. Reads the whole cluster, including password hashes. BEGIN opens a snapshot of each group, or with PARTIAL of each group that has a leader. READ returns a block of a snapshot, CLOSE discards a snapshot, and DONE records the time of a completed backup",
   arguments: [
     oneOf("step", [token("BEGIN"), token("READ"), token("CLOSE"), token("DONE")]),
     token("PARTIAL", { optional: true }),

@@ -81,7 +81,7 @@ export const restoreSpec: AdminSpec = {
   complexity: "O(N) in the size of the step",
   level: FEATURES.restore,
   summary:
-    "Used by paxlock restore to apply one encoded step in a group. Without arguments, returns the restore state and the remaining hold of every group as JSON",
+    "Internal: sent by paxlock restore. Applies one encoded step in a group. Without arguments, returns the restore state and the remaining hold of every group as JSON",
   arguments: [
     { name: "group", type: "integer", optional: true },
     { name: "step", type: "string", optional: true },

@@ -11,7 +11,7 @@ export const verifySpec = adminCommand({
   complexity: "O(1) for each call; a whole scan is O(N) in the size of the group's state",
   level: FEATURES.replicaChecks,
   summary:
-    "Makes every replica of a group add the next part of its state to its fingerprint, for paxlock verify. Start with cursor 0, and repeat until the returned cursor is 0. PAXOS.STATUS then shows whether the replicas agree at the returned log index",
+    "Internal: sent by paxlock verify. Makes every replica of a group add the next part of its state to its fingerprint. Start with cursor 0, and repeat until the returned cursor is 0. PAXOS.STATUS then shows whether the replicas agree at the returned log index",
   arguments: [
     { name: "group", type: "integer" },
     { name: "cursor", type: "integer" },
