@@ -226,6 +226,8 @@ export const FEATURES = {
   finalLeases: 14,
   /** `string.find` and other Lua functions that continue from a position pay only for the bytes that they examine. */
   examinedBytes: 14,
+  /** An entry expires few large collections, and publishes a limited number of events about their deleted holders. */
+  bulkEndings: 14,
 } as const;
 
 /** The highest feature level that this build supports. */

@@ -14,7 +14,7 @@ import type {
 } from "../operation.ts";
 import { parseInteger } from "./integers.ts";
 import type { Item } from "./item.ts";
-import { NO_TOKEN_EPOCH, sizeOf } from "./item.ts";
+import { isDue, NO_TOKEN_EPOCH, sizeOf } from "./item.ts";
 import type { Keyspace } from "./keyspace.ts";
 import { scanError } from "./list.ts";
 import { holds, isTaken } from "./string-operations.ts";
@@ -22,13 +22,38 @@ import { FEATURES } from "../feature-level.ts";
 
 export function deleteKeys(keyspace: Keyspace, operation: KeysOperation): Reply {
   let count = 0;
-  for (const key of operation.keys) {
-    const item = keyspace.lookup(operation.db, key);
-    if (item === null) continue;
-    keyspace.remove(item);
-    count += 1;
-  }
+  for (const key of operation.keys) if (deleteKey(keyspace, operation.db, key)) count += 1;
   return count;
+}
+
+/** A lookup expires the overdue fields of a hash one by one. For a larger hash, DEL avoids that. */
+const SINGLY_EXPIRED_FIELDS_MAX = 16;
+
+/** Returns true if the key existed. */
+function deleteKey(keyspace: Keyspace, db: number, key: string): boolean {
+  const large = withOverdueFields(keyspace, db, key);
+  if (large === null) {
+    const item = keyspace.lookup(db, key);
+    if (item !== null) keyspace.remove(item);
+    return item !== null;
+  }
+  let live = large.content?.size ?? 0;
+  for (const { deadlineMs } of large.content?.leases?.all.values() ?? [])
+    if (keyspace.nowMs > deadlineMs) live -= 1;
+  keyspace.notifyKeyEvent("h", "hexpired", large);
+  keyspace.remove(large);
+  return live > 0;
+}
+
+/** Returns the key's item if it is a large hash that has overdue fields but is not overdue itself. */
+function withOverdueFields(keyspace: Keyspace, db: number, key: string): Item | null {
+  const { level, nowMs } = keyspace;
+  const database = keyspace.database(db);
+  const firstMs = database.leasedHashes.firstToExpire()?.deadlineMs ?? Infinity;
+  const item = nowMs > firstMs && level >= FEATURES.bulkEndings ? database.get(key) : undefined;
+  if (!item?.content?.leases || item.lock !== null || isDue(item, nowMs)) return null;
+  const { size, leases } = item.content;
+  return size > SINGLY_EXPIRED_FIELDS_MAX && nowMs > leases.nextDeadlineMs ? item : null;
 }
 
 export function deleteIf(keyspace: Keyspace, operation: OperationOf<"delex">): Reply {

@@ -1,4 +1,6 @@
 /** [L13] Expires everything that has a deadline: keys, fields, leases, waits, delays, sessions, tickets and replies. */
+import { FEATURES } from "../feature-level.ts";
+import type { Item } from "../keyspace/item.ts";
 import { isDue } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { LockRecord } from "./lock-records.ts";
@@ -24,12 +26,20 @@ export function expireDue(keyspace: Keyspace, limit: number): void {
       hash.deadlineMs < Math.min(nowMs, item?.deadlineMs ?? nowMs, record?.deadlineMs ?? nowMs)
     ) {
       // The due fields of a hash expire together, so that they share one notification.
-      if (isDue(hash.item, nowMs)) keyspace.expire(hash.item);
+      if (isDue(hash.item, nowMs)) count += expireKey(keyspace, hash.item) - 1;
       else count += keyspace.expireFields(hash.item, limit - count) - 1;
-    } else if (isItem && !(isRecord && isBefore(record, item))) keyspace.expire(item);
+    } else if (isItem && !(isRecord && isBefore(record, item)))
+      count += expireKey(keyspace, item) - 1;
     else if (isRecord) end(keyspace, record);
     else return;
   }
+}
+
+/** Returns the expiries that the key counts as: one for each holder of a hash or sorted set. */
+function expireKey(keyspace: Keyspace, item: Item): number {
+  const count = keyspace.level < FEATURES.bulkEndings ? 1 : (item.content?.holds?.size ?? 1);
+  keyspace.expire(item);
+  return Math.max(1, count);
 }
 
 function isBefore(record: LockRecord, item: { deadlineMs: number; row: number }): boolean {

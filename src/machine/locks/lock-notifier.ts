@@ -2,15 +2,17 @@
 import { countDuration, noDurations } from "../../base/duration-counts.ts";
 import type { ClientIdentity } from "../../base/client-identity.ts";
 import type { Millis } from "../../base/ids.ts";
+import { LOCK_FLUSH_EVENTS_MAX } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
 import { isError } from "../../base/reply.ts";
 import type { EventRecorder } from "../event-recorder.ts";
 import type { DenialKind, LockEventKind } from "../events.ts";
+import { FEATURES } from "../feature-level.ts";
 import type { Outbox } from "../history/outbox.ts";
 import type { Item } from "../keyspace/item.ts";
 import { NO_TOKEN_EPOCH } from "../keyspace/item.ts";
 import type { SetOperation } from "../operation.ts";
-import type { CollectionHold } from "./libraries/collection-hold.ts";
+import type { CollectionHold, CollectionHolds } from "./libraries/collection-hold.ts";
 import { holdsInOrder } from "./libraries/collection-hold.ts";
 import { formatToken } from "./format-token.ts";
 import type { KeyspacePort } from "./keyspace-port.ts";
@@ -60,6 +62,8 @@ export class LockNotifier {
   #isPublished = true;
   /** True while an event is built for a holder of a hash or sorted set. */
   #isMember = false;
+  /** The holds that have ended together with their collection in the entry at `index`, by database. */
+  readonly #ended = { index: 0, counts: new Map<number, number>() };
   /** The waiter that is being granted its locks, if any. */
   granting: Waiter | null = null;
   /** The durations of ended lock waits. This statistic is not replicated. */
@@ -104,7 +108,47 @@ export class LockNotifier {
     reason: string,
   ): void {
     this.changed(key.db, key.key);
-    if (!this.#next(kind)) return;
+    if (this.#next(kind)) this.#addCollectionHold(kind, key, hold, reason);
+  }
+
+  /**
+   * Records the end of all holds of a hash or sorted set. One short command can delete any number of large collections,
+   * so beyond a limit only the oldest hold of each is published. The history records all of them.
+   */
+  notifyOfEndedHolds(
+    key: LeasedKey,
+    holds: CollectionHolds,
+    kindOf: (hold: CollectionHold) => LockEventKind,
+    reason: string,
+  ): void {
+    const ordered = holdsInOrder(holds);
+    const published = this.#admitEnded(key.db, holds.size) ? holds.size : 1;
+    for (const hold of ordered.slice(0, published))
+      this.notifyOfCollectionHold(kindOf(hold), key, hold, reason);
+    if (!this.#history.isOn) return;
+    this.#isPublished = false;
+    for (const hold of ordered.slice(published))
+      this.#addCollectionHold(kindOf(hold), key, hold, reason);
+    this.#isPublished = true;
+  }
+
+  /** Counts ended holds. Returns false if the entry has already reached the limit for this database. */
+  #admitEnded(db: number, count: number): boolean {
+    if (count <= 1 || this.#host.level < FEATURES.bulkEndings) return true;
+    const ended = this.#ended;
+    if (ended.index !== this.#events.index) ended.counts.clear();
+    ended.index = this.#events.index;
+    const before = ended.counts.get(db) ?? 0;
+    ended.counts.set(db, before + count);
+    return before < LOCK_FLUSH_EVENTS_MAX;
+  }
+
+  #addCollectionHold(
+    kind: LockEventKind,
+    key: LeasedKey,
+    hold: CollectionHold,
+    reason: string,
+  ): void {
     const deadlineMs = earlier(hold.deadlineMs, key.deadlineMs);
     this.#isMember = true;
     this.#add(kind, key, plainClient(hold.client), {

@@ -46,6 +46,7 @@ const LENGTHS = [0, 0, 0, 40, 1_000, 20_000, KEY_BYTES_MAX - 8];
 /** Returns the words that add one element to a value, by the group of the commands that use such a value. */
 const FILLS = new Map<string, (key: string, name: string, index: number) => Words>([
   ["hash", (key, name) => ["HSET", key, name, "1"]],
+  ["leased hash", (key, name) => ["HSETEX", key, "PX", "60000", "FIELDS", "1", name, "1"]],
   ["list", (key, name) => ["RPUSH", key, name]],
   ["set", (key, name) => ["SADD", key, name]],
   ["sorted-set", (key, name, index) => ["ZADD", key, String((index % 97) / 7), name]],
@@ -58,10 +59,27 @@ function nameOf(choices: Choices, kind: "key" | "element", index: number): strin
   return String(index).padStart(choices.pick(`${kind} length`, LENGTHS), "a");
 }
 
+/** Returns the commands that fill 30 hashes with 8,000 leased fields each. The fields or the keys may last only 1 ms. */
+export function fillManyHashes(choices: Choices): Words[] {
+  const [fieldMs, keyMs] = choices.pick("leases", [
+    ["60000", "60000"],
+    ["1", "60000"],
+    ["60000", "1"],
+  ] as const);
+  const pairs = Array.from({ length: 8_000 }, (_, index) => [String(index), "1"]).flat();
+  return Array.from({ length: 30 }, (_, number) => nameOf(choices, "key", number)).flatMap(
+    (key) => [
+      ["HSETEX", key, "PX", fieldMs, "FIELDS", "8000", ...pairs],
+      ["PEXPIRE", key, keyMs],
+    ],
+  );
+}
+
 /** Returns the commands that fill the two keys which {@link command} uses most. */
 export function fill(choices: Choices, { group }: CommandSpec): Words[] {
   const isOther = group === "generic" || choices.oneIn("other type", 8);
-  const add = (isOther ? undefined : FILLS.get(group)) ?? choices.pick("type", [...FILLS.values()]);
+  const type = group === "hash" && choices.oneIn("leased fields", 2) ? "leased hash" : group;
+  const add = (isOther ? undefined : FILLS.get(type)) ?? choices.pick("type", [...FILLS.values()]);
   const bytes = nameOf(choices, "element", 0).length + nameOf(choices, "key", 0).length / 8 + 110;
   const size = Math.min(
     choices.pick("size", [0, 3, 990, 9_000]),

@@ -2,7 +2,14 @@
 import { VALUE_BYTES_MAX } from "../../../src/base/limits.ts";
 import type { Choices } from "./choices.ts";
 import type { Words } from "./command-mixes.ts";
-import { command, COMMANDS, fill, inScript, inTransaction } from "./command-mixes.ts";
+import {
+  command,
+  COMMANDS,
+  fill,
+  fillManyHashes,
+  inScript,
+  inTransaction,
+} from "./command-mixes.ts";
 import { findSubjects, luaProgram } from "./lua-programs.ts";
 import { longSource } from "./lua-values.ts";
 
@@ -12,6 +19,10 @@ export interface Program {
   readonly setUp: readonly Words[];
   /** One command, or the commands of a transaction. */
   readonly request: readonly Words[];
+  /** The time between the set-up and the request, beyond 1 ms. */
+  readonly pauseMs?: number;
+  /** True if the request's lock events are built, as on a node whose metrics are read. */
+  readonly isObserved?: boolean;
 }
 
 /** Builds a program that repeats its action up to `repeats` times, which may be Infinity. */
@@ -40,7 +51,10 @@ export async function programMakers(): Promise<ProgramMaker[]> {
     const request = choices.oneIn("transaction", 3)
       ? inTransaction(commands, repeats)
       : [inScript(commands, count(repeats), varies)];
-    return { subject: spec.name.toUpperCase(), setUp: fill(choices, spec), request };
+    const subject = spec.name.toUpperCase();
+    if (["DEL", "UNLINK"].includes(subject) && choices.oneIn("many hashes", 4))
+      return { subject, setUp: fillManyHashes(choices), request, pauseMs: 10, isObserved: true };
+    return { subject, setUp: fill(choices, spec), request };
   });
   const compiler: ProgramMaker = (choices, repeats) => {
     const source = longSource(choices).slice(0, VALUE_BYTES_MAX - 16);

@@ -1,6 +1,7 @@
 /** Applies a generated program to a new state machine, and records everything on which replicas must agree. */
 import { createHash } from "node:crypto";
 import { machineCommands } from "../../../src/commands/machine-commands.ts";
+import { demandFor, LOCK_KINDS } from "../../../src/machine/events.ts";
 import { FEATURES } from "../../../src/machine/feature-level.ts";
 import { Machine } from "../../../src/machine/machine.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
@@ -36,7 +37,7 @@ function operationsOf(commands: readonly Words[], level: number): Operation[] {
 /** Throws whatever `apply` throws. `clock` returns CPU time in milliseconds. */
 export function runProgram(
   engine: ScriptEngine,
-  { setUp, request }: Program,
+  { setUp, request, pauseMs = 0, isObserved = false }: Program,
   level: number,
   clock = (): number => 0,
 ): Result {
@@ -54,9 +55,12 @@ export function runProgram(
     },
   };
   const machine = new Machine({ scripts, commands: machineCommands });
-  const apply = (operations: Operation[], index: number): unknown =>
-    machine.apply(localEntry({ nowMs: index, wallMs: index, operations, level }), index);
+  const apply = (operations: Operation[], index: number): unknown => {
+    const nowMs = index === 1 ? index : index + pauseMs;
+    return machine.apply(localEntry({ nowMs, wallMs: nowMs, operations, level }), index);
+  };
   apply(operationsOf(setUp, level), 1);
+  if (isObserved) machine.buildEventsFor(demandFor(LOCK_KINDS));
   const operations = operationsOf(request, level);
   const startMs = clock();
   const replies = apply(

@@ -31,7 +31,7 @@ import type { Content, ContentChange } from "../../keyspace/value-type.ts";
 import type { WriteLimits } from "../../keyspace/write-limits.ts";
 import { isRedlockDatabase } from "../../namespace.ts";
 import type { CollectionHold } from "./collection-hold.ts";
-import { CollectionHolds, holdBytes, holdsInOrder } from "./collection-hold.ts";
+import { CollectionHolds, holdBytes } from "./collection-hold.ts";
 import type { Claim, Layout } from "./collection-layouts.ts";
 import { layoutOf } from "./collection-layouts.ts";
 import type { Ending, KeyspacePort } from "../keyspace-port.ts";
@@ -71,6 +71,10 @@ class Changes {
     this.key = key;
     this.holds = content?.holds ?? null;
     this.deadlineMs = deadlineMs;
+  }
+
+  endingOf({ owner }: CollectionHold): Ending {
+    return this.lapsed.has(owner) ? "expired" : this.ending;
   }
 }
 
@@ -141,9 +145,11 @@ export class CollectionLocks {
     this.settleKey(item.db, item.key);
     const holds = item.content?.holds ?? null;
     if (holds === null) return;
-    for (const hold of holdsInOrder(holds)) {
-      this.#notifier.notifyOfCollectionHold(ending, item, hold, reason);
-    }
+    // DEL does not expire the overdue fields of a large hash one by one.
+    const mayBeOverdue = this.#host.level >= FEATURES.bulkEndings && Boolean(item.content?.leases);
+    const kindOf = ({ deadlineMs }: CollectionHold): Ending =>
+      mayBeOverdue && deadlineMs !== 0 && this.#host.nowMs > deadlineMs ? "expired" : ending;
+    this.#notifier.notifyOfEndedHolds(item, holds, kindOf, reason);
     this.#attach(item, null);
   }
 
@@ -212,7 +218,7 @@ export class CollectionLocks {
     const layout = item === undefined ? null : lockLayoutOf(item, changes);
     const growth = item?.content?.holds === holds ? 0 : holds.bytes;
     if (item === undefined || layout === null || !this.#fits(changes.db, growth)) {
-      for (const hold of holdsInOrder(holds)) this.#end(changes, hold);
+      this.#notifier.notifyOfEndedHolds(changes, holds, (hold) => changes.endingOf(hold), "");
       if (item !== undefined) this.#attach(item, null);
       return;
     }
@@ -239,7 +245,7 @@ export class CollectionLocks {
     for (const { owner, claim } of claims) {
       const hold = holds.get(owner);
       if (claim !== null || hold === undefined) continue;
-      this.#end(changes, hold);
+      this.#notifier.notifyOfCollectionHold(changes.endingOf(hold), changes, hold, "");
       this.#put(item.db, holds, owner, null);
     }
     for (const { owner, claim } of claims) {
@@ -257,11 +263,6 @@ export class CollectionLocks {
   #fits(db: number, bytes: number): boolean {
     const { limits } = this.#host;
     return (limits.checkGrowth(bytes) ?? limits.checkTenant(db, { keys: 0, bytes })) === null;
-  }
-
-  #end(changes: Changes, hold: CollectionHold): void {
-    const ending = changes.lapsed.has(hold.owner) ? "expired" : changes.ending;
-    this.#notifier.notifyOfCollectionHold(ending, changes, hold, "");
   }
 
   #grant(
