@@ -24,6 +24,13 @@ const layers = [
   { folder: "resp", rank: 1, pure: true, holds: "RESP2 and RESP3 codecs" },
   { folder: "paxos", rank: 1, pure: true, holds: "Multi-Paxos for one group" },
   { folder: "machine", rank: 1, pure: true, holds: "replicated state machine" },
+  {
+    folder: "agent",
+    rank: 1,
+    pure: false,
+    ports: true,
+    holds: "keeps an application's connections open when a node fails",
+  },
   { folder: "admin", rank: 2, pure: true, holds: "errors and replies of administrative commands" },
   { folder: "wire", rank: 3, pure: true, holds: "message, log and snapshot codecs" },
   { folder: "commands", rank: 3, pure: true, holds: "command definitions" },
@@ -75,7 +82,7 @@ const layers = [
     rank: 10,
     pure: false,
     packages: ["ioredis"],
-    only: ["base"],
+    only: ["base", "agent"],
     holds: "TypeScript client",
   },
   {

@@ -1,0 +1,305 @@
+/** The agent: assigns the application's connections to links, and moves them when a node fails. See `README.md`. */
+import type { Millis } from "../base/ids.ts";
+import { AGENT_PATIENCE_MS } from "../base/limits.ts";
+import { Judge, TROUBLE_TEXTS } from "./judge.ts";
+import type { Link } from "./link.ts";
+import { Links } from "./links.ts";
+import type { AgentPorts, Pipe, PipeEvents } from "./ports.ts";
+import { Relay } from "./relay.ts";
+import type { StreamOwner } from "./stream.ts";
+import { Stream } from "./stream.ts";
+
+/** The intervals of the agent's timer: while something is awaited, and otherwise. */
+const TICK_MS = { busy: 25, idle: 250 };
+
+/** The intervals of probes: once a reply has been awaited for that long, and otherwise. */
+const PROBE_MS = { urgent: 50, idle: 1_000 };
+
+/** Connections wait this long for a ready node before they use an unready one, whose errors name the cause. */
+const UNREADY_WAIT_MS: Millis = 2_500;
+
+/** A new cluster needs a moment to reach its feature level. A relayed connection would stay unprotected for good. */
+const RELAY_WAIT_MS: Millis = 1_000;
+
+/** The agent returns to a node that it prefers once that has worked for a random time in this range. */
+const RETURN_MS = { min: 10_000, max: 60_000 };
+
+/** Passes the events of a connection to its stream, or later to its relay. */
+interface Connection {
+  readonly pipe: Pipe;
+  events: PipeEvents;
+}
+
+export class Agent {
+  readonly #ports: AgentPorts;
+  readonly #links: Links<Stream>;
+  readonly #judge = new Judge();
+  readonly #streamOwner: StreamOwner;
+  readonly #streams = new Map<Stream, Connection>();
+  readonly #relays = new Set<Relay>();
+  /** The streams that wait for replies on a link. */
+  readonly #waiting = new Set<Stream>();
+  /** The streams that wait for a link, each with the time since when. */
+  readonly #homeless = new Map<Stream, Millis>();
+  /** The link for new streams. */
+  #current: Link<Stream> | null = null;
+  /** Why the agent has no current link, and since when. */
+  #vacancy: { readonly from: string | null; readonly reason: string; readonly sinceMs: Millis };
+  #hasAttached = false;
+  /** A link that the agent prefers to the current one, and when it will be used if it keeps working. */
+  #return: { readonly link: Link<Stream>; readonly atMs: Millis } | null = null;
+  /** The node to which new connections are relayed, and since when one has been available. */
+  #relay: { readonly address: string; readonly sinceMs: Millis } | null = null;
+  #isRelaying = false;
+  #timer: { readonly cancel: () => void; readonly delayMs: Millis } | null = null;
+  #onStopped: (() => void) | null = null;
+  #isStopped = false;
+
+  /** Starts to dial `addresses`, which must not be empty. The nodes need not be reachable yet. */
+  constructor(addresses: readonly string[], ports: AgentPorts) {
+    this.#ports = ports;
+    this.#vacancy = { from: null, reason: "it is ready", sinceMs: ports.clock.monotonicMs() };
+    this.#streamOwner = {
+      ports,
+      input: { bytes: 0 },
+      needsLink: (stream) => this.#needsLink(stream),
+      waits: (stream, isWaiting) => {
+        if (!isWaiting) this.#waiting.delete(stream);
+        else if (this.#waiting.add(stream).size === 1) this.#schedule(TICK_MS.busy);
+      },
+      isCurrent: (link) => link === this.#current || this.#current === null,
+      closed: (stream) => {
+        this.#streams.delete(stream);
+        this.#homeless.delete(stream);
+        this.#stopIfDone();
+      },
+    };
+    this.#links = new Links<Stream>(addresses, ports, {
+      changed: () => this.#choose(ports.clock.monotonicMs()),
+      lost: (link, problem) => {
+        if (link === this.#current) this.#vacate(problem);
+        this.#choose(ports.clock.monotonicMs());
+        moveAll([...link.streams.values()]);
+        this.#schedule(TICK_MS.busy);
+      },
+      clusterChanged: () => {
+        this.#vacate("it belongs to another cluster");
+        for (const stream of [...this.#streams.keys()])
+          if (!stream.isNew) stream.close("the cluster has changed");
+      },
+    });
+    this.#tick();
+  }
+
+  /** True if a new connection would be served at once. */
+  get isReady(): boolean {
+    return this.#current?.status?.state === "ready" || this.#isRelaying;
+  }
+
+  /** Serves a connection of the application, whose own port is `port`, or 0. Returns the receiver of its events. */
+  accept(pipe: Pipe, port: number): PipeEvents {
+    const stream = new Stream(this.#streamOwner, pipe, port);
+    const connection: Connection = { pipe, events: stream };
+    this.#streams.set(stream, connection);
+    if (this.#onStopped !== null || this.#isStopped) stream.finish();
+    return {
+      data: (bytes) => connection.events.data(bytes),
+      drained: () => connection.events.drained(),
+      ended: () => connection.events.ended(),
+      failed: (problem) => connection.events.failed(problem),
+    };
+  }
+
+  /** Reads no further commands, delivers the outstanding replies, closes all connections and links, and calls `done`. */
+  stop(done: () => void): void {
+    this.#onStopped = done;
+    for (const stream of [...this.#streams.keys()]) stream.finish();
+    for (const relay of [...this.#relays]) relay.ended();
+    this.#stopIfDone();
+  }
+
+  /** Closes all connections and links at once. */
+  destroy(): void {
+    this.#onStopped ??= () => undefined;
+    for (const stream of [...this.#streams.keys()]) stream.close(null);
+    for (const relay of [...this.#relays]) relay.failed();
+    this.#stopIfDone();
+  }
+
+  #stopIfDone(): void {
+    const done = this.#onStopped;
+    if (done === null || this.#streams.size + this.#relays.size > 0) return;
+    this.#onStopped = null;
+    this.#isStopped = true;
+    this.#current = null;
+    this.#timer?.cancel();
+    this.#links.close();
+    done();
+  }
+
+  #needsLink(stream: Stream): void {
+    if (this.#homeless.has(stream)) return;
+    if (this.#current !== null) {
+      this.#hasAttached = true;
+      stream.attach(this.#current);
+    } else if (this.#isRelaying && this.#relay !== null && stream.isNew) {
+      this.#startRelay(stream, this.#relay.address);
+    } else {
+      this.#homeless.set(stream, this.#ports.clock.monotonicMs());
+      this.#schedule(TICK_MS.busy);
+    }
+  }
+
+  #startRelay(stream: Stream, address: string): void {
+    const connection = this.#streams.get(stream);
+    if (connection === undefined) return;
+    this.#streams.delete(stream);
+    const relay: Relay = new Relay(connection.pipe, this.#ports, {
+      address,
+      ...stream.release(),
+      onClosed: (problem) => {
+        this.#relays.delete(relay);
+        if (problem !== null) {
+          this.#links.relayFailed(address, problem);
+          this.#choose(this.#ports.clock.monotonicMs());
+        }
+        this.#stopIfDone();
+      },
+    });
+    connection.events = relay;
+    this.#relays.add(relay);
+  }
+
+  /** Makes sure that the next tick is at most `delayMs` away. */
+  #schedule(delayMs: Millis): void {
+    if (this.#isStopped || (this.#timer?.delayMs ?? Infinity) <= delayMs) return;
+    const { scheduler } = this.#ports;
+    this.#timer?.cancel();
+    // After a pause of this process, timers fire before the replies that have arrived meanwhile are read.
+    const cancel = scheduler.after(delayMs, () => {
+      this.#timer = { cancel: () => undefined, delayMs: 0 };
+      scheduler.defer(() => this.#tick());
+    });
+    this.#timer = { cancel, delayMs };
+  }
+
+  #tick(): void {
+    this.#timer = null;
+    if (this.#isStopped) return;
+    const nowMs = this.#ports.clock.monotonicMs();
+    const isSettled = this.#links.maintain(nowMs, this.#current);
+    this.#judge.tick(nowMs);
+    const hasTrouble = this.#leaveTroubledLinks(nowMs);
+    this.#choose(nowMs);
+    this.#considerReturn(nowMs);
+    for (const [stream, sinceMs] of this.#homeless) {
+      if (nowMs - sinceMs < AGENT_PATIENCE_MS) break;
+      stream.close(`no node was available for ${AGENT_PATIENCE_MS / 1000} seconds`);
+    }
+    const isUrgent =
+      hasTrouble || this.#judge.hasSuspect || this.#homeless.size > 0 || this.#isOverdue(nowMs);
+    this.#links.probe(nowMs, isUrgent ? PROBE_MS.urgent : PROBE_MS.idle, isUrgent);
+    this.#schedule(isUrgent || !isSettled || this.#waiting.size > 0 ? TICK_MS.busy : TICK_MS.idle);
+  }
+
+  #isOverdue(nowMs: Millis): boolean {
+    for (const { progressAtMs } of this.#waiting)
+      if (nowMs - progressAtMs >= PROBE_MS.urgent) return true;
+    return false;
+  }
+
+  /** Moves the streams of links that do worse than another. Returns true if such a link remains in use. */
+  #leaveTroubledLinks(nowMs: Millis): boolean {
+    const open = this.#links.open();
+    let hasTrouble = false;
+    for (const link of open) {
+      if (link !== this.#current && link.streams.size === 0) continue;
+      const others = open.filter((other) => other !== link);
+      const better = this.#judge.better(link, others, nowMs);
+      const trouble = this.#judge.troubleOf(link, nowMs);
+      if (trouble === null) continue;
+      if (better === null) {
+        hasTrouble = true;
+        continue;
+      }
+      if (link === this.#current) {
+        if (trouble !== "unready") this.#judge.left(link, nowMs);
+        this.#vacate(TROUBLE_TEXTS[trouble]);
+        this.#use(better);
+      }
+      // The other streams stay until the link closes, so that a false alarm does not close them [S6].
+      moveAll([...link.streams.values()].filter(({ isResumable }) => isResumable));
+    }
+    return hasTrouble;
+  }
+
+  /** Finds a link for new streams if there is none, or if its node is leaving. That node dismisses its streams itself. */
+  #choose(nowMs: Millis): void {
+    if (this.#current?.status?.state === "leaving") this.#vacate("it is stopping or being removed");
+    if (this.#current !== null || this.#isStopped) return;
+    const open = this.#links.open();
+    const acceptsUnready = nowMs - this.#vacancy.sinceMs >= UNREADY_WAIT_MS;
+    const link =
+      open.find((one) => this.#judge.works(one, nowMs)) ??
+      open.find((one) => this.#judge.responds(one, nowMs)) ??
+      open.find(
+        ({ status }) =>
+          status?.state === "ready" || (acceptsUnready && status?.state === "unready"),
+      );
+    if (link !== undefined) return this.#use(link);
+    const address = open.length > 0 ? null : this.#links.relayAddress(nowMs);
+    this.#relay = address === null ? null : { address, sinceMs: this.#relay?.sinceMs ?? nowMs };
+    const wasRelaying = this.#isRelaying;
+    this.#isRelaying = this.#relay !== null && nowMs - this.#relay.sinceMs >= RELAY_WAIT_MS;
+    if (!this.#isRelaying || address === null) return;
+    if (!wasRelaying) this.#ports.report({ kind: "relaying", address });
+    this.#placeHomeless((stream) => stream.isNew);
+  }
+
+  #considerReturn(nowMs: Millis): void {
+    const current = this.#current;
+    const link = this.#links.open().find((one) => one === current || this.#judge.works(one, nowMs));
+    if (current === null || link === undefined || link === current) {
+      this.#return = null;
+      return;
+    }
+    if (this.#return?.link !== link) {
+      const delayMs = RETURN_MS.min + this.#ports.random() * (RETURN_MS.max - RETURN_MS.min);
+      this.#return = { link, atMs: this.#hasAttached ? nowMs + delayMs : nowMs };
+    }
+    if (nowMs < this.#return.atMs) return;
+    this.#vacate("agents spread over the nodes");
+    this.#use(link);
+    for (const stream of [...current.streams.values()]) stream.leaveIfIdle();
+  }
+
+  #vacate(reason: string): void {
+    if (this.#current === null) return;
+    const sinceMs = this.#ports.clock.monotonicMs();
+    this.#vacancy = { from: this.#current.address, reason, sinceMs };
+    this.#current = null;
+  }
+
+  #use(link: Link<Stream>): void {
+    const { from, reason } = this.#vacancy;
+    this.#current = link;
+    this.#relay = null;
+    this.#isRelaying = false;
+    this.#ports.report({ kind: "moved", from, to: link.address, reason });
+    this.#placeHomeless(() => true);
+  }
+
+  #placeHomeless(isPlaceable: (stream: Stream) => boolean): void {
+    for (const stream of [...this.#homeless.keys()].filter(isPlaceable)) {
+      this.#homeless.delete(stream);
+      this.#needsLink(stream);
+    }
+  }
+}
+
+/** Streams with outstanding commands go first, and then subscribers. Idle ones are resumed at their next use. */
+function moveAll(streams: readonly Stream[]): void {
+  const others = streams.filter(({ hasRequests }) => !hasRequests);
+  for (const stream of [...streams.filter(({ hasRequests }) => hasRequests), ...others])
+    stream.move();
+}

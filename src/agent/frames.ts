@@ -1,0 +1,422 @@
+/**
+ * The protocol of a link between an agent and a node. `README.md` explains it.
+ *
+ * The agent sends {@link LINK_REQUEST} to a client port, and the node replies with {@link LINK_ACCEPTED} or a RESP
+ * error. Both sides then exchange frames: the size of the body as a little-endian u32, the frame's code, and its fields.
+ */
+import { unreachable } from "../base/assert.ts";
+import { ByteReader, ByteWriter } from "../base/bytes.ts";
+import { STREAM_ID_BYTES } from "../base/command-name.ts";
+import type { Millis, NodeId, WallMillis } from "../base/ids.ts";
+
+export const LINK_VERSION = "1";
+
+export const LINK_REQUEST = `*3\r\n$6\r\nCLIENT\r\n$4\r\nLINK\r\n$1\r\n${LINK_VERSION}\r\n`;
+
+export const LINK_ACCEPTED = "+OK\r\n";
+
+/** The largest payload of a `data` frame. */
+export const DATA_BYTES_MAX = 32 * 1024;
+
+/** A connection whose state is larger cannot be resumed. */
+export const STATE_BYTES_MAX = 64 * 1024;
+
+/** The largest frame that a node accepts, also before a login. It has room for a state, a cursor and a password. */
+export const AGENT_FRAME_BYTES_MAX = 128 * 1024;
+
+/** The largest frame that an agent accepts. An `out` frame holds whole replies, so only the node's limits bound it. */
+export const NODE_FRAME_BYTES_MAX = 1024 * 1024 * 1024;
+
+/** The bytes that either side may send on a stream before it needs credit. */
+export const WINDOW_BYTES = 256 * 1024;
+
+/** Credit is returned in portions of at least this size, so that small requests need no further frames. */
+export const CREDIT_BYTES_MIN = WINDOW_BYTES / 4;
+
+/** Each `data` frame uses this much of the window in addition to its payload, for the memory that it takes. */
+export const DATA_OVERHEAD_BYTES = 128;
+
+export interface Login {
+  /** Both strings have one character per byte. */
+  readonly user: string;
+  readonly password: string;
+}
+
+/** Names a stream on one link. The agent never reuses a handle on that link, so late frames are ignored. */
+interface OnStream {
+  readonly handle: number;
+}
+
+/** Starts a stream on this node. Offsets count the bytes that the application has sent on its connection. */
+export interface OpenFrame extends OnStream {
+  readonly kind: "open";
+  readonly id: string;
+  /** The port from which the application has connected, or 0. */
+  readonly port: number;
+  /** The agent's own login, which applies until the application logs in. */
+  readonly login: Login | null;
+  /** The latest values from `out` frames. They are empty for a new stream. */
+  readonly state: Uint8Array;
+  readonly cursor: Uint8Array;
+  /** The offset at which the following `data` frames begin. */
+  readonly restart: number;
+  /** The application has the replies to the commands up to this offset. */
+  readonly answered: number;
+  /** The commands up to this offset may have run on another node. */
+  readonly resentThrough: number;
+}
+
+export interface DataFrame extends OnStream {
+  readonly kind: "data";
+  /** When these bytes were first sent. A command has the stamp of its last byte. */
+  readonly stamp: WallMillis;
+  /** The agent has the replies to the commands up to this offset. */
+  readonly answered: number;
+  readonly bytes: Uint8Array;
+}
+
+export interface CreditFrame extends OnStream {
+  readonly kind: "credit";
+  readonly bytes: number;
+}
+
+export type AgentFrame =
+  | OpenFrame
+  | DataFrame
+  | CreditFrame
+  /** The application has closed its side. */
+  | (OnStream & { readonly kind: "end" })
+  /** The stream has left this link. The node drops the commands that have not started. */
+  | (OnStream & { readonly kind: "leave" })
+  /** Requests a `status` frame. It is urgent if the agent is waiting for replies or doubts a link. */
+  | { readonly kind: "probe"; readonly isUrgent: boolean };
+
+/** Whole replies and messages, together with everything that is needed to resume the stream after them. */
+export interface OutFrame extends OnStream {
+  readonly kind: "out";
+  readonly answered: number;
+  /** A resumed stream resends its input from here. It is before `answered` only inside a transaction. */
+  readonly restart: number;
+  readonly isResumable: boolean;
+  /** True if the connection receives messages, and so needs a node even while it sends nothing. */
+  readonly isListening: boolean;
+  /** The connection's settings at `restart`, or null if they are unchanged. Only nodes interpret it. */
+  readonly state: Uint8Array | null;
+  /** The position in the logs through which messages are delivered, or null if it is unchanged. */
+  readonly cursor: Uint8Array | null;
+  readonly bytes: Uint8Array;
+}
+
+/**
+ * Why a node has closed a stream:
+ *
+ * - `ended`: the connection is over.
+ * - `refused`: the stream could not be opened or restored.
+ * - `dismissed`: the stream should continue on another node. No command after the answered offset has started.
+ * - `dropped`: like `dismissed`, but those commands may have run.
+ */
+export const CLOSE_REASONS = ["ended", "refused", "dismissed", "dropped"] as const;
+
+export type CloseReason = (typeof CLOSE_REASONS)[number];
+
+export interface CloseFrame extends OnStream {
+  readonly kind: "close";
+  readonly reason: CloseReason;
+  /** The error that a refusal has caused. Otherwise empty. */
+  readonly error: string;
+}
+
+export const NODE_STATES = ["ready", "unready", "leaving"] as const;
+
+export interface StatusFrame {
+  readonly kind: "status";
+  /** False if the node has sent it without a probe, because it is leaving. */
+  readonly isReply: boolean;
+  readonly node: NodeId;
+  readonly cluster: string;
+  readonly state: (typeof NODE_STATES)[number];
+  /** False until the cluster has reached the feature level of receipts. The node accepts no stream until then. */
+  readonly hasReceipts: boolean;
+  /** The current stamp. The agent continues it with its monotonic clock. */
+  readonly stamp: WallMillis;
+  /** How long the node has been waiting for a leader to answer its check. */
+  readonly stalledMs: Millis;
+}
+
+export type NodeFrame = OutFrame | CreditFrame | CloseFrame | StatusFrame;
+
+const CODES = {
+  open: 1,
+  data: 2,
+  credit: 3,
+  end: 4,
+  leave: 5,
+  probe: 6,
+  out: 7,
+  close: 8,
+  status: 9,
+};
+
+const OUT_FLAGS = { isResumable: 1, isListening: 2, hasState: 4, hasCursor: 8 };
+
+const HEADER_BYTES = 4;
+
+const PORT_MAX = 65_535;
+
+export function writeFrame(writer: ByteWriter, frame: AgentFrame | NodeFrame): void {
+  const start = writer.length;
+  writer.u32(0);
+  writer.u8(CODES[frame.kind]);
+  if (frame.kind !== "probe" && frame.kind !== "status") writer.varint(frame.handle);
+  switch (frame.kind) {
+    case "data":
+      writer.varint(frame.stamp);
+      writer.varint(frame.answered);
+      writer.bytes(frame.bytes);
+      break;
+    case "out":
+      writeOut(writer, frame);
+      break;
+    case "open":
+      writeOpen(writer, frame);
+      break;
+    case "credit":
+      writer.varint(frame.bytes);
+      break;
+    case "end":
+    case "leave":
+      break;
+    case "probe":
+      writer.u8(Number(frame.isUrgent));
+      break;
+    case "close":
+      writer.u8(CLOSE_REASONS.indexOf(frame.reason));
+      writer.text(frame.error);
+      break;
+    case "status":
+      writeStatus(writer, frame);
+      break;
+    default:
+      unreachable(frame);
+  }
+  writer.putU32(start, writer.length - start - HEADER_BYTES);
+}
+
+function writeOut(writer: ByteWriter, frame: OutFrame): void {
+  const { state, cursor } = frame;
+  writer.varint(frame.answered);
+  writer.varint(frame.answered - frame.restart);
+  writer.u8(
+    (frame.isResumable ? OUT_FLAGS.isResumable : 0) |
+      (frame.isListening ? OUT_FLAGS.isListening : 0) |
+      (state === null ? 0 : OUT_FLAGS.hasState) |
+      (cursor === null ? 0 : OUT_FLAGS.hasCursor),
+  );
+  if (state !== null) writeSized(writer, state);
+  if (cursor !== null) writeSized(writer, cursor);
+  writer.bytes(frame.bytes);
+}
+
+function writeOpen(writer: ByteWriter, frame: OpenFrame): void {
+  writer.text(frame.id);
+  writer.varint(frame.port);
+  writer.u8(Number(frame.login !== null));
+  if (frame.login !== null) {
+    writer.text(frame.login.user);
+    writer.text(frame.login.password);
+  }
+  writeSized(writer, frame.state);
+  writeSized(writer, frame.cursor);
+  writer.varint(frame.restart);
+  writer.varint(frame.answered);
+  writer.varint(frame.resentThrough);
+}
+
+function writeStatus(writer: ByteWriter, frame: StatusFrame): void {
+  writer.u8(Number(frame.isReply));
+  writer.varint(frame.node);
+  writer.text(frame.cluster);
+  writer.u8(NODE_STATES.indexOf(frame.state));
+  writer.u8(Number(frame.hasReceipts));
+  writer.varint(frame.stamp);
+  writer.varint(frame.stalledMs);
+}
+
+function writeSized(writer: ByteWriter, bytes: Uint8Array): void {
+  writer.varint(bytes.length);
+  writer.bytes(bytes);
+}
+
+/** Decodes the body of an agent's frame. Returns null if it is malformed. Byte fields are views into `body`. */
+export function decodeAgentFrame(body: Uint8Array): AgentFrame | null {
+  const reader = new ByteReader(body);
+  const frame = readAgentFrame(reader);
+  return reader.finished() ? frame : null;
+}
+
+/** Like {@link decodeAgentFrame}, for a node's frame. */
+export function decodeNodeFrame(body: Uint8Array): NodeFrame | null {
+  const reader = new ByteReader(body);
+  const frame = readNodeFrame(reader);
+  return reader.finished() ? frame : null;
+}
+
+function readAgentFrame(reader: ByteReader): AgentFrame | null {
+  const code = reader.u8();
+  if (code === CODES.probe) return { kind: "probe", isUrgent: readFlag(reader) };
+  const handle = reader.varint();
+  switch (code) {
+    case CODES.data: {
+      const stamp = reader.varint();
+      const answered = reader.varint();
+      if (reader.remaining === 0 || reader.remaining > DATA_BYTES_MAX) return null;
+      return { kind: "data", handle, stamp, answered, bytes: reader.bytes(reader.remaining) };
+    }
+    case CODES.open:
+      return readOpen(reader, handle);
+    case CODES.credit:
+      return { kind: "credit", handle, bytes: reader.varint() };
+    case CODES.end:
+      return { kind: "end", handle };
+    case CODES.leave:
+      return { kind: "leave", handle };
+    default:
+      return null;
+  }
+}
+
+function readOpen(reader: ByteReader, handle: number): OpenFrame | null {
+  const frame: OpenFrame = {
+    kind: "open",
+    handle,
+    id: reader.text(),
+    port: reader.varint(),
+    login: readFlag(reader) ? { user: reader.text(), password: reader.text() } : null,
+    state: readSized(reader),
+    cursor: readSized(reader),
+    restart: reader.varint(),
+    answered: reader.varint(),
+    resentThrough: reader.varint(),
+  };
+  const { id, port, state, restart, answered, resentThrough } = frame;
+  // Offsets must remain exact integers while the stream grows.
+  const isOrdered = restart <= answered && answered <= resentThrough && resentThrough <= 2 ** 52;
+  const fits = id.length === STREAM_ID_BYTES && port <= PORT_MAX && state.length <= STATE_BYTES_MAX;
+  return isOrdered && fits ? frame : null;
+}
+
+function readNodeFrame(reader: ByteReader): NodeFrame | null {
+  const code = reader.u8();
+  if (code === CODES.status) return readStatus(reader);
+  const handle = reader.varint();
+  switch (code) {
+    case CODES.out:
+      return readOut(reader, handle);
+    case CODES.credit:
+      return { kind: "credit", handle, bytes: reader.varint() };
+    case CODES.close: {
+      const reason = CLOSE_REASONS[reader.u8()];
+      return reason === undefined ? null : { kind: "close", handle, reason, error: reader.text() };
+    }
+    default:
+      return null;
+  }
+}
+
+function readOut(reader: ByteReader, handle: number): OutFrame | null {
+  const answered = reader.varint();
+  const restart = answered - reader.varint();
+  const flags = reader.u8();
+  if (restart < 0 || flags >= 2 * OUT_FLAGS.hasCursor) return null;
+  return {
+    kind: "out",
+    handle,
+    answered,
+    restart,
+    isResumable: (flags & OUT_FLAGS.isResumable) !== 0,
+    isListening: (flags & OUT_FLAGS.isListening) !== 0,
+    state: (flags & OUT_FLAGS.hasState) === 0 ? null : readSized(reader),
+    cursor: (flags & OUT_FLAGS.hasCursor) === 0 ? null : readSized(reader),
+    bytes: reader.bytes(reader.remaining),
+  };
+}
+
+function readStatus(reader: ByteReader): StatusFrame | null {
+  const isReply = readFlag(reader);
+  const node = reader.varint();
+  const cluster = reader.text();
+  const state = NODE_STATES[reader.u8()];
+  if (state === undefined) return null;
+  return {
+    kind: "status",
+    isReply,
+    node,
+    cluster,
+    state,
+    hasReceipts: readFlag(reader),
+    stamp: reader.varint(),
+    stalledMs: reader.varint(),
+  };
+}
+
+function readFlag(reader: ByteReader): boolean {
+  const byte = reader.u8();
+  if (byte > 1) reader.fail();
+  return byte === 1;
+}
+
+function readSized(reader: ByteReader): Uint8Array {
+  return reader.bytes(reader.varint());
+}
+
+/** Splits the bytes of a link into the bodies of frames. Its memory grows only as bytes arrive. */
+export class FrameSplitter {
+  readonly #bytesMax: number;
+  /** The beginning of a frame that continues in a later chunk, including its header. */
+  #partial: ByteWriter | null = null;
+
+  constructor(bytesMax: number) {
+    this.#bytesMax = bytesMax;
+  }
+
+  /**
+   * Passes each body that `chunk` completes to `received`, which returns false to stop. A body may be a view into
+   * `chunk`, but the splitter keeps no reference to it. Returns false if it was stopped, or at an oversized frame.
+   */
+  push(chunk: Uint8Array, received: (body: Uint8Array) => boolean): boolean {
+    let at = 0;
+    while (at < chunk.length) {
+      const left = chunk.length - at;
+      if (this.#partial === null && left >= HEADER_BYTES) {
+        const size = sizeAt(chunk, at);
+        if (size > this.#bytesMax) return false;
+        if (HEADER_BYTES + size <= left) {
+          at += HEADER_BYTES + size;
+          if (!received(chunk.subarray(at - size, at))) return false;
+          continue;
+        }
+      }
+      const partial = (this.#partial ??= new ByteWriter());
+      const end = Math.min(chunk.length, at + missingBytes(partial));
+      partial.range(chunk, at, end);
+      at = end;
+      if (partial.length < HEADER_BYTES) break;
+      if (sizeAt(partial.buffer(), 0) > this.#bytesMax) return false;
+      if (missingBytes(partial) > 0) continue;
+      this.#partial = null;
+      if (!received(partial.written().subarray(HEADER_BYTES))) return false;
+    }
+    return true;
+  }
+}
+
+/** Returns the bytes that are missing from the header or, once that is complete, from the body. */
+function missingBytes(partial: ByteWriter): number {
+  const size = partial.length < HEADER_BYTES ? 0 : sizeAt(partial.buffer(), 0);
+  return HEADER_BYTES + size - partial.length;
+}
+
+function sizeAt(bytes: Uint8Array, at: number): number {
+  const low = (bytes[at] ?? 0) | ((bytes[at + 1] ?? 0) << 8) | ((bytes[at + 2] ?? 0) << 16);
+  return low + (bytes[at + 3] ?? 0) * 2 ** 24;
+}

@@ -1,0 +1,184 @@
+/** The agent's side of one link: it carries the frames of streams, and measures how the node responds. */
+import { ByteWriter, latin1 } from "../base/bytes.ts";
+import type { Millis, WallMillis } from "../base/ids.ts";
+import type { AgentFrame, CloseFrame, OutFrame, StatusFrame } from "./frames.ts";
+import {
+  decodeNodeFrame,
+  FrameSplitter,
+  LINK_ACCEPTED,
+  LINK_REQUEST,
+  NODE_FRAME_BYTES_MAX,
+  writeFrame,
+} from "./frames.ts";
+import type { AgentPorts, Pipe } from "./ports.ts";
+import { bytesOf, ReplyLine } from "./reply-line.ts";
+
+/** The replies of releases that have no links. They check the login and the permissions first, or the subcommand. */
+const UNSUPPORTED = /^-(NOAUTH|NOPERM|ERR unknown subcommand)/;
+
+/** The weight of a new sample in the estimate of the round trip. */
+const ROUND_TRIP_WEIGHT = 1 / 8;
+
+/** A stream, as its link sees it. */
+export interface LinkedStream {
+  output(frame: OutFrame): void;
+  credited(bytes: number): void;
+  closedByNode(frame: CloseFrame): void;
+}
+
+export interface LinkOwner {
+  /** Called with the link's first status too. */
+  statusCame(previous: StatusFrame | null): void;
+  /** `problem` is null if the node runs a release without links. */
+  closed(problem: string | null): void;
+}
+
+export class Link<Stream extends LinkedStream> {
+  readonly address: string;
+  readonly streams = new Map<number, Stream>();
+  /** Null until the node has accepted the link. */
+  status: StatusFrame | null = null;
+  /** When the last bytes arrived, or else when the link was dialled. */
+  heardAtMs: Millis;
+  /** When the latest probe was sent. The request for the link counts as the first one. */
+  probedAtMs: Millis;
+  /** An estimate that ignores delays, because those of a busy node would make the agent too patient. */
+  roundTripMs: Millis = 0;
+  #isProbeOpen = true;
+  #statusAtMs: Millis = 0;
+  #nextHandle = 1;
+  #isClosed = false;
+  #isFlushScheduled = false;
+  #greeting: ReplyLine | null = new ReplyLine();
+  readonly #ports: AgentPorts;
+  readonly #owner: LinkOwner;
+  readonly #pipe: Pipe;
+  readonly #writer = new ByteWriter();
+  readonly #splitter = new FrameSplitter(NODE_FRAME_BYTES_MAX);
+
+  constructor(address: string, ports: AgentPorts, owner: LinkOwner) {
+    this.address = address;
+    this.#ports = ports;
+    this.#owner = owner;
+    this.heardAtMs = ports.clock.monotonicMs();
+    this.probedAtMs = this.heardAtMs;
+    this.#pipe = ports.dial(address, {
+      data: (bytes) => this.#received(bytes),
+      drained: () => undefined,
+      ended: () => this.fail("the node closed the connection"),
+      failed: (problem) => this.fail(problem),
+    });
+    this.#pipe.write(bytesOf(LINK_REQUEST));
+  }
+
+  /** Returns how long the node has sent nothing although it owes a status. */
+  silentMs(nowMs: Millis): Millis {
+    return this.#isProbeOpen ? nowMs - Math.max(this.probedAtMs, this.heardAtMs) : 0;
+  }
+
+  /** Returns the node's time. The agent's own wall clock plays no part. */
+  stamp(nowMs: Millis): WallMillis {
+    return (this.status?.stamp ?? 0) + Math.floor(nowMs - this.#statusAtMs);
+  }
+
+  /** Returns the stream's handle on this link. */
+  add(stream: Stream): number {
+    const handle = this.#nextHandle;
+    this.#nextHandle += 1;
+    this.streams.set(handle, stream);
+    return handle;
+  }
+
+  /** The frames of one event loop iteration are written together. */
+  send(frame: AgentFrame): void {
+    if (this.#isClosed) return;
+    writeFrame(this.#writer, frame);
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
+    this.#ports.scheduler.defer(this.#flush);
+  }
+
+  /** Sends a probe unless one is unanswered. It is written at once, so that a pause of the agent is not silence. */
+  probe(nowMs: Millis, isUrgent: boolean): void {
+    if (this.#isProbeOpen || this.#isClosed) return;
+    this.#isProbeOpen = true;
+    this.probedAtMs = nowMs;
+    writeFrame(this.#writer, { kind: "probe", isUrgent });
+    this.#flush();
+  }
+
+  /** Closes the link without notifying its owner. */
+  close(): void {
+    if (this.#isClosed) return;
+    this.#flush();
+    this.#isClosed = true;
+    this.#pipe.destroy();
+  }
+
+  fail(problem: string | null): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#pipe.destroy();
+    this.#owner.closed(problem);
+  }
+
+  readonly #flush = (): void => {
+    this.#isFlushScheduled = false;
+    if (this.#isClosed || this.#writer.length === 0) return;
+    // The windows of the streams limit what can queue up in the pipe.
+    this.#pipe.write(this.#writer.take());
+    this.#writer.reset();
+  };
+
+  #received(chunk: Uint8Array): void {
+    if (this.#isClosed) return;
+    this.heardAtMs = this.#ports.clock.monotonicMs();
+    const frames = this.#greeting === null ? chunk : this.#readGreeting(this.#greeting, chunk);
+    if (frames !== null && !this.#splitter.push(frames, this.#frameCame))
+      this.fail("the node sent a malformed frame");
+  }
+
+  /** Returns the bytes that follow the node's acceptance, or null until then. */
+  #readGreeting(greeting: ReplyLine, chunk: Uint8Array): Uint8Array | null {
+    const rest = greeting.read(chunk);
+    if (rest === null) return null;
+    const { text } = greeting;
+    this.#greeting = null;
+    if (text === LINK_ACCEPTED) return rest;
+    if (UNSUPPORTED.test(text)) this.fail(null);
+    else if (text.startsWith("-")) this.fail(`the node replied: ${text.slice(1).trim()}`);
+    else
+      this.fail(
+        `it is not a client port: it sent ${JSON.stringify(latin1(chunk, 0, Math.min(chunk.length, 20)))}`,
+      );
+    return null;
+  }
+
+  readonly #frameCame = (body: Uint8Array): boolean => {
+    const frame = decodeNodeFrame(body);
+    if (frame === null) return false;
+    if (frame.kind === "status") this.#statusCame(frame);
+    else {
+      const stream = this.streams.get(frame.handle);
+      if (frame.kind === "out") stream?.output(frame);
+      else if (frame.kind === "credit") stream?.credited(frame.bytes);
+      else stream?.closedByNode(frame);
+    }
+    return !this.#isClosed;
+  };
+
+  #statusCame(status: StatusFrame): void {
+    const previous = this.status;
+    this.status = status;
+    this.#statusAtMs = this.heardAtMs;
+    if (status.isReply && this.#isProbeOpen) {
+      this.#isProbeOpen = false;
+      // The first sample includes the handshakes of TCP and TLS. Later ones correct it.
+      const sampleMs = this.heardAtMs - this.probedAtMs;
+      const isLower = previous === null || sampleMs < this.roundTripMs;
+      const raisedMs = this.roundTripMs * (1 + ROUND_TRIP_WEIGHT);
+      this.roundTripMs = isLower ? sampleMs : Math.min(sampleMs, raisedMs);
+    }
+    this.#owner.statusCame(previous);
+  }
+}

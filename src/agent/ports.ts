@@ -1,0 +1,59 @@
+/** What the agent needs from its surroundings. `paxlock agent`, the ioredis connector and the simulator supply it. */
+import type { Clock, Scheduler } from "../base/ports.ts";
+import type { Login } from "./frames.ts";
+
+/** One side of a byte stream, such as a socket. No method calls its {@link PipeEvents} before it returns. */
+export interface Pipe {
+  /** Returns false if bytes are queuing up. {@link PipeEvents.drained} then follows. The bytes are never modified. */
+  write(bytes: Uint8Array): boolean;
+  /** Closes this side's output, and keeps reading. */
+  end(): void;
+  /** Sends the written bytes, and then closes the pipe completely. No further event is needed. */
+  close(): void;
+  /** Closes the pipe at once. No further event is needed. */
+  destroy(): void;
+  pause(): void;
+  resume(): void;
+}
+
+export interface PipeEvents {
+  /** The receiver may keep the bytes. */
+  data(bytes: Uint8Array): void;
+  drained(): void;
+  /** The other side has closed its output. */
+  ended(): void;
+  /** The pipe has failed or could not be opened. `problem` completes the sentence "cannot use ADDRESS: …". */
+  failed(problem: string): void;
+}
+
+/** Something that an operator should find in the agent's log. */
+export type AgentEvent =
+  /** The agent now uses another node. `reason` is about `from`, which is null for the first node. */
+  | {
+      readonly kind: "moved";
+      readonly from: string | null;
+      readonly to: string;
+      readonly reason: string;
+    }
+  /** Reported once per problem, until the address has worked again. */
+  | { readonly kind: "unusable"; readonly address: string; readonly problem: string }
+  /** The cluster has no receipts yet, so new connections are relayed, and close when their node fails. */
+  | { readonly kind: "relaying"; readonly address: string }
+  /** The addresses now lead to another cluster. All connections are closed. */
+  | { readonly kind: "cluster-changed"; readonly from: string; readonly to: string }
+  /** The agent has closed a connection that the application was still using. Reported for each connection. */
+  | { readonly kind: "connection-closed"; readonly reason: string };
+
+export interface AgentPorts {
+  readonly clock: Pick<Clock, "monotonicMs">;
+  readonly scheduler: Scheduler;
+  /** Connects to a node's client port. Bytes that are written before the connection is up are queued. */
+  dial(address: string, events: PipeEvents): Pipe;
+  /** Returns a number from 0 up to, but excluding, 1. */
+  random(): number;
+  /** Returns unpredictable bytes, as a string with one character per byte. */
+  randomBytes(count: number): string;
+  /** Returns the login for connections that do not log in themselves, or null. It is called for each stream. */
+  login(): Login | null;
+  report(event: AgentEvent): void;
+}

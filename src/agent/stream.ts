@@ -1,0 +1,274 @@
+/** One connection of the application. It is attached to at most one link, and to none while it is idle after a move. */
+import { STREAM_ID_BYTES } from "../base/command-name.ts";
+import type { Millis } from "../base/ids.ts";
+import { AGENT_KEPT_BYTES_MAX, STREAM_KEPT_BYTES_MAX } from "../base/limits.ts";
+import type { CloseFrame, OutFrame } from "./frames.ts";
+import { CREDIT_BYTES_MIN, DATA_OVERHEAD_BYTES, WINDOW_BYTES } from "./frames.ts";
+import type { InputTotal } from "./input-log.ts";
+import { InputLog } from "./input-log.ts";
+import type { Link, LinkedStream } from "./link.ts";
+import type { AgentPorts, Pipe, PipeEvents } from "./ports.ts";
+
+/** An application that closes a connection after waiting this long for a reply has given up on its commands. */
+const GIVING_UP_MS: Millis = 200;
+
+const NOTHING = new Uint8Array(0);
+
+export interface StreamOwner {
+  readonly ports: AgentPorts;
+  readonly input: InputTotal;
+  /** The stream is detached, and has commands to send or messages to receive. */
+  needsLink(stream: Stream): void;
+  /** Called when the stream begins or ceases to wait for replies that another node could give. */
+  waits(stream: Stream, isWaiting: boolean): void;
+  /** True if new streams use this link. Idle streams leave the others. */
+  isCurrent(link: Link<Stream>): boolean;
+  closed(stream: Stream): void;
+}
+
+export class Stream implements PipeEvents, LinkedStream {
+  /** When the stream began to wait, or last received a reply. */
+  progressAtMs: Millis = 0;
+  #link: Link<Stream> | null = null;
+  #handle = 0;
+  readonly #owner: StreamOwner;
+  readonly #pipe: Pipe;
+  readonly #port: number;
+  readonly #id: string;
+  readonly #input: InputLog;
+  // From the latest `out` frame.
+  #answered = 0;
+  #restart = 0;
+  #isResumable = true;
+  #isListening = false;
+  #state: Uint8Array = NOTHING;
+  #cursor: Uint8Array = NOTHING;
+  /** The input up to here has been sent on the current link. */
+  #sent = 0;
+  /** The commands up to here may have run on an earlier link [S2]. */
+  #resentThrough = 0;
+  #window = 0;
+  /** The output that the application has received, and for which the node has no credit yet. */
+  #uncredited = 0;
+  #isCongested = false;
+  #isPaused = false;
+  #isWaiting = false;
+  #hasInputEnded = false;
+  #isEndSent = false;
+  #hasGivenUp = false;
+  #isClosed = false;
+  #isNew = true;
+
+  constructor(owner: StreamOwner, pipe: Pipe, port: number) {
+    this.#owner = owner;
+    this.#pipe = pipe;
+    this.#port = port;
+    this.#id = owner.ports.randomBytes(STREAM_ID_BYTES);
+    this.#input = new InputLog(owner.input);
+  }
+
+  /** True if no node has seen the stream. */
+  get isNew(): boolean {
+    return this.#isNew;
+  }
+
+  get hasRequests(): boolean {
+    return this.#answered < this.#input.end;
+  }
+
+  get isResumable(): boolean {
+    return this.#isResumable && !this.#hasGivenUp && this.#input.start <= this.#restart;
+  }
+
+  data(bytes: Uint8Array): void {
+    if (this.#isClosed || this.#hasInputEnded) return;
+    if (!this.hasRequests) this.progressAtMs = this.#owner.ports.clock.monotonicMs();
+    this.#input.append(bytes);
+    if (this.#link === null) this.#owner.needsLink(this);
+    this.#send();
+  }
+
+  drained(): void {
+    this.#isCongested = false;
+    this.#returnCredit();
+  }
+
+  ended(): void {
+    if (this.#hasInputEnded) return;
+    // The application may repeat these commands on another connection, so a move must not run them late.
+    const waitedMs = this.#owner.ports.clock.monotonicMs() - this.progressAtMs;
+    this.#hasGivenUp = this.hasRequests && waitedMs > GIVING_UP_MS;
+    this.finish();
+  }
+
+  /** The commands still run, because a client may send an unlock and reset its connection. */
+  failed(): void {
+    this.ended();
+    this.#isCongested = false;
+    this.#returnCredit();
+  }
+
+  /** Accepts no further input, and closes the connection after the outstanding replies. */
+  finish(): void {
+    if (this.#isClosed) return;
+    this.#hasInputEnded = true;
+    if (this.#link !== null) this.#send();
+    else if (!this.hasRequests || this.#hasGivenUp) this.close(null);
+  }
+
+  /** Opens or resumes the stream on a link. It must be detached. */
+  attach(link: Link<Stream>): void {
+    this.#link = link;
+    this.#handle = link.add(this);
+    this.#isNew = false;
+    this.#sent = this.#restart;
+    this.#window = WINDOW_BYTES;
+    this.#uncredited = 0;
+    this.#isEndSent = false;
+    this.#input.rewind(this.#restart);
+    link.send({
+      kind: "open",
+      handle: this.#handle,
+      id: this.#id,
+      port: this.#port,
+      login: this.#owner.ports.login(),
+      state: this.#state,
+      cursor: this.#cursor,
+      restart: this.#restart,
+      answered: this.#answered,
+      resentThrough: this.#resentThrough,
+    });
+    this.#send();
+  }
+
+  /** Leaves the link, on which the unanswered commands may run or have run. Closes a stream that cannot be resumed. */
+  move(): void {
+    this.#link?.send({ kind: "leave", handle: this.#handle });
+    this.#continueElsewhere(this.#sent);
+  }
+
+  /** Closes the connection. `reason` is null if the application expects that. */
+  close(reason: string | null): void {
+    if (this.#isClosed) return;
+    this.#link?.send({ kind: "leave", handle: this.#handle });
+    this.release();
+    this.#pipe.close();
+    if (reason !== null && !this.#hasInputEnded)
+      this.#owner.ports.report({ kind: "connection-closed", reason });
+    this.#owner.closed(this);
+  }
+
+  /** Ends the stream without closing its connection. Returns the input that it has kept. */
+  release(): { readonly input: Uint8Array[]; readonly hasInputEnded: boolean } {
+    this.#isClosed = true;
+    this.#detach();
+    return { input: this.#input.take(), hasInputEnded: this.#hasInputEnded };
+  }
+
+  output(frame: OutFrame): void {
+    const { answered, restart, state, cursor, bytes } = frame;
+    if (
+      restart < this.#restart ||
+      answered < this.#answered ||
+      answered > Math.max(this.#sent, this.#answered)
+    )
+      return this.close("the node answered commands that it had not received");
+    if (answered > this.#answered) this.progressAtMs = this.#link?.heardAtMs ?? 0;
+    this.#answered = answered;
+    this.#restart = restart;
+    this.#isResumable = frame.isResumable;
+    this.#isListening = frame.isListening;
+    // A view would keep the whole input of the link in memory.
+    if (state !== null) this.#state = new Uint8Array(state);
+    if (cursor !== null) this.#cursor = new Uint8Array(cursor);
+    this.#input.dropThrough(restart);
+    if (bytes.length > 0) {
+      if (!this.#pipe.write(bytes)) this.#isCongested = true;
+      this.#uncredited += bytes.length;
+      this.#returnCredit();
+    }
+    this.#noteWaiting();
+    if (this.#link !== null && !this.#owner.isCurrent(this.#link)) this.leaveIfIdle();
+  }
+
+  /** Moves a stream that loses nothing by it. A subscriber stays, because it could miss a plain PUBLISH. */
+  leaveIfIdle(): void {
+    if (!this.hasRequests && !this.#isListening && this.isResumable) this.move();
+  }
+
+  credited(bytes: number): void {
+    this.#window += bytes;
+    this.#send();
+  }
+
+  closedByNode({ reason, error }: CloseFrame): void {
+    this.#detach();
+    if (reason === "dismissed") this.#continueElsewhere(this.#answered);
+    else if (reason === "dropped") this.#continueElsewhere(this.#sent);
+    else this.close(reason === "refused" ? error : null);
+  }
+
+  /** The commands up to `ranThrough` may have run on the link that the stream has left. */
+  #continueElsewhere(ranThrough: number): void {
+    this.#detach();
+    this.#resentThrough = Math.max(this.#resentThrough, ranThrough);
+    if (!this.isResumable) this.close("its node failed or stopped while it could not be resumed");
+    else if (this.hasRequests || (this.#isListening && !this.#hasInputEnded))
+      this.#owner.needsLink(this);
+    else if (this.#hasInputEnded) this.close(null);
+  }
+
+  #detach(): void {
+    this.#link?.streams.delete(this.#handle);
+    this.#link = null;
+    this.#noteWaiting();
+  }
+
+  /** Sends what the window allows, and reads from the application only while nothing is left. */
+  #send(): void {
+    if (this.#isClosed) return;
+    const link = this.#link;
+    const input = this.#input;
+    if (link !== null) {
+      const handle = this.#handle;
+      const nowMs = this.#owner.ports.clock.monotonicMs();
+      for (let chunk = input.unsent; chunk !== null; chunk = input.unsent) {
+        const { bytes } = chunk;
+        if (bytes.length + DATA_OVERHEAD_BYTES > this.#window) break;
+        this.#window -= bytes.length + DATA_OVERHEAD_BYTES;
+        chunk.stamp ??= link.stamp(nowMs);
+        link.send({ kind: "data", handle, stamp: chunk.stamp, answered: this.#answered, bytes });
+        this.#sent = chunk.end;
+        input.unsent = chunk.next;
+      }
+      // To stop reading instead would deadlock a client that writes its whole pipeline before it reads.
+      const isOverShare =
+        input.bytes > WINDOW_BYTES && this.#owner.input.bytes > AGENT_KEPT_BYTES_MAX;
+      if (isOverShare || input.bytes > STREAM_KEPT_BYTES_MAX) input.dropThrough(this.#sent);
+      if (this.#hasInputEnded && input.unsent === null && !this.#isEndSent) {
+        this.#isEndSent = true;
+        link.send({ kind: "end", handle });
+      }
+      this.#noteWaiting();
+    }
+    // Reading continues below one window, to notice an application that gives up.
+    const mustPause = input.unsent !== null && input.end - input.unsent.end >= WINDOW_BYTES / 4;
+    if (mustPause === this.#isPaused) return;
+    this.#isPaused = mustPause;
+    if (mustPause) this.#pipe.pause();
+    else this.#pipe.resume();
+  }
+
+  #returnCredit(): void {
+    if (this.#isCongested || this.#uncredited < CREDIT_BYTES_MIN) return;
+    this.#link?.send({ kind: "credit", handle: this.#handle, bytes: this.#uncredited });
+    this.#uncredited = 0;
+  }
+
+  #noteWaiting(): void {
+    const isWaiting = this.#link !== null && this.#answered < this.#sent && this.isResumable;
+    if (isWaiting === this.#isWaiting) return;
+    this.#isWaiting = isWaiting;
+    this.#owner.waits(this, isWaiting);
+  }
+}

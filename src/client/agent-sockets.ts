@@ -1,0 +1,54 @@
+/** Runs the agent on Node's sockets, clock and timers, for `paxlock agent` and the ioredis connector. */
+import { randomBytes } from "node:crypto";
+import type { Duplex } from "node:stream";
+import type { AgentPorts, Pipe, PipeEvents } from "../agent/ports.ts";
+import type { Millis } from "../base/ids.ts";
+
+/** How long a closing connection waits for a peer that does not read its last replies or does not close. */
+const LINGER_MS: Millis = 5_000;
+
+export const SYSTEM_PORTS: Pick<AgentPorts, "clock" | "scheduler" | "random" | "randomBytes"> = {
+  clock: { monotonicMs: () => performance.now() },
+  scheduler: {
+    defer: (task) => void setImmediate(task),
+    after: (delayMs, task) => {
+      const timer = setTimeout(task, delayMs);
+      return () => clearTimeout(timer);
+    },
+  },
+  random: () => Math.random(),
+  randomBytes: (count) => randomBytes(count).toString("latin1"),
+};
+
+/** The socket must allow half-open connections. */
+export function pipeOf(socket: Duplex): Pipe {
+  return {
+    // A closed socket reports no `drain`, so its output counts as written.
+    write: (bytes) => !socket.writable || socket.write(bytes),
+    end: () => void socket.end(),
+    close: () => {
+      if (socket.destroyed) return;
+      // Input for a closed socket causes a TCP reset, which destroys the replies in transit.
+      socket.end().resume();
+      const timer = setTimeout(() => socket.destroy(), LINGER_MS).unref();
+      socket.once("close", () => clearTimeout(timer));
+    },
+    destroy: () => void socket.destroy(),
+    pause: () => void socket.pause(),
+    resume: () => void socket.resume(),
+  };
+}
+
+/** Passes the events of a socket on. `describe` explains an error to an operator. */
+export function forwardEvents(
+  socket: Duplex,
+  events: PipeEvents,
+  describe: (error: Error) => string = ({ message }) => message,
+): void {
+  let problem = "the connection was closed";
+  socket.on("data", (bytes: Uint8Array) => events.data(bytes));
+  socket.on("drain", () => events.drained());
+  socket.on("end", () => events.ended());
+  socket.on("error", (error) => (problem = describe(error)));
+  socket.on("close", () => events.failed(problem));
+}
