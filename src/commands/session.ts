@@ -29,6 +29,8 @@ export interface Session {
   libraryVersion: string;
   user: string;
   authenticated: boolean;
+  /** Called after each successful login. */
+  readonly onLogin?: ((user: string, password: string) => void) | null;
   /** The user's permissions, or null if the user is unrestricted. */
   access: SessionAccess | null;
   noEvict: boolean;

@@ -156,6 +156,11 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     return isOpen && (this.pausedBy & PAUSE.postponed) === 0 && this.#decoder.bufferedBytes === 0;
   }
 
+  /** The input that follows the last decoded command. */
+  get unparsedBytes(): number {
+    return this.#decoder.bufferedBytes;
+  }
+
   get isReadFirst(): boolean {
     return (this.pausedBy & PAUSE.staleInput) !== 0;
   }

@@ -98,6 +98,7 @@ export class ConnectionOutput<Owner> {
         this.#countEncoded(-head.encoded.length);
         this.wantFlush();
       }
+      if (head.command !== null) head.command.stream.answered(head.command, head.reply);
       if (head.witness !== null) head.witness.answered(head.reply);
     }
   }

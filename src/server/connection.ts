@@ -29,6 +29,7 @@ import type { ReplyOwner } from "./reply-queue.ts";
 import { PendingReply } from "./reply-queue.ts";
 import type { ClientSession } from "./session.ts";
 import type { SlowLog } from "./slow-log.ts";
+import type { ConnectionStream } from "./streams/connection-stream.ts";
 import type { StartedCommand } from "./tenants/command-queue.ts";
 import type { TrackedCommand } from "./tracker.ts";
 import { Lane } from "../router/lane.ts";
@@ -60,6 +61,8 @@ export class Connection implements ReplyOwner, Subscriber {
   tracked: TrackedCommand | null = null;
   /** The current command, if it counts in the fair queue. */
   started: StartedCommand | null = null;
+  /** Set if the client is behind an agent. */
+  stream: ConnectionStream | null = null;
   /** True if the next {@link flush} writes a push message. */
   hasPushes = false;
   /** Called once, when the client can no longer receive replies. */
@@ -140,6 +143,16 @@ export class Connection implements ReplyOwner, Subscriber {
     return this.input.window.hasWrites;
   }
 
+  /** True if the next {@link flush} writes anything. */
+  get hasOutput(): boolean {
+    return this.#output.writer.length > 0;
+  }
+
+  /** True if a message waits behind a reply. */
+  get hasQueuedMessages(): boolean {
+    return this.#output.queue.pushes > 0;
+  }
+
   get blocker(): Blocker | null {
     return this.input.blocker;
   }
@@ -161,11 +174,13 @@ export class Connection implements ReplyOwner, Subscriber {
 
   /** Replies to the current command immediately. */
   reply(reply: Reply, args: readonly string[]): void {
-    const sent = sendable(reply);
+    const { stream } = this;
+    const sent = sendable(stream === null ? reply : stream.immediate(reply));
     if (this.started !== null) finishStarted(this, sent);
     this.#logIfSlow(args, this.input.chunkAtMs);
     if (this.#output.queue.length === 0) {
       this.#output.write(sent, this.session.protocol, this.#takeSilence());
+      if (stream !== null) stream.answered(stream.current, sent);
       if (this.tracked !== null) this.tracked.answered(sent);
       return;
     }
@@ -180,10 +195,14 @@ export class Connection implements ReplyOwner, Subscriber {
     finishStarted(this, null);
     this.#takeSilence();
     this.#logIfSlow(args, this.input.chunkAtMs);
-    for (const reply of replies) {
+    const { stream } = this;
+    for (const reply of stream?.current.isReplayed === true ? [] : replies) {
       if (this.#output.queue.length > 0) this.#queuePush(reply);
       else this.#output.write(reply, this.session.protocol, false);
     }
+    if (stream === null) return;
+    if (this.#output.queue.length === 0) stream.answered(stream.current, null);
+    else this.#output.queue.endsCommand(stream.current);
   }
 
   /**
@@ -192,6 +211,7 @@ export class Connection implements ReplyOwner, Subscriber {
    */
   push(message: Message): void {
     if (this.lifecycle.isClosed || this.lifecycle.isEnding) return;
+    if (this.stream !== null && !this.stream.accepts(message)) return;
     const { protocol } = this.session;
     const { reply } = message;
     const isTold = protocol === 3 && reply.kind === "push";
@@ -334,7 +354,8 @@ export class Connection implements ReplyOwner, Subscriber {
     pending.args = NO_ARGUMENTS;
     if (pending.isHeavy) this.#heavyAnswered(pending);
     if (pending.silent) {
-      pending.reply = null;
+      // A stream must learn that its login has failed.
+      if (!isError(pending.reply)) pending.reply = null;
     } else if (pending.fresh) {
       this.#output.queue.holds(pending, replyBytes(pending.reply, REPLY_BYTES_MAX));
     }
@@ -406,6 +427,7 @@ export class Connection implements ReplyOwner, Subscriber {
 
   /** Like {@link end}, for a client that does not expect it. A command that has not started never runs. */
   dismiss(): void {
+    this.stream?.dismissed();
     this.input.dropPostponed();
     this.lifecycle.dismiss();
   }
@@ -423,6 +445,12 @@ export class Connection implements ReplyOwner, Subscriber {
   /** Closes the connection immediately. */
   destroy(): void {
     this.lifecycle.destroy();
+  }
+
+  /** Ends the connection without closing its socket, and returns the socket. */
+  surrender(): Socket {
+    this.lifecycle.markClosed();
+    return this.#socket;
   }
 
   /** Only for {@link ConnectionLifecycle}: releases the buffered state of the closed connection. */
@@ -448,6 +476,7 @@ export class Connection implements ReplyOwner, Subscriber {
       client: this.session.identity,
       finish,
     });
+    if (this.stream !== null) pending.command = this.stream.current;
     pending.started = this.started;
     this.started = null;
     this.#output.queue.push(pending);
@@ -475,7 +504,7 @@ export class Connection implements ReplyOwner, Subscriber {
   #takeSilence(): boolean {
     const mode = this.session.replyMode;
     if (mode === "skip") this.session.replyMode = "on";
-    return mode !== "on";
+    return mode !== "on" || this.stream?.current.isReplayed === true;
   }
 
   #logIfSlow(args: readonly string[], startedAtMs: number): void {

@@ -433,8 +433,10 @@ export class Dispatcher {
   ): void {
     const { operation, finish } = read;
     const isFirst = connection.pendingReplies === 0;
+    // A resent read must be checked against the later writes of its stream.
+    const isDirect = isFirst && connection.stream?.current.name?.isResent !== true;
     const reply =
-      isFirst && group !== NO_GROUP ? this.#node.group(group).tryRead(operation) : undefined;
+      isDirect && group !== NO_GROUP ? this.#node.group(group).tryRead(operation) : undefined;
     if (reply === undefined || isMoved(reply)) {
       const heavy = isHeavy(operation);
       const fresh = heavy && !this.#sharesValues(group, operation, connection);

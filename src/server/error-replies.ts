@@ -71,3 +71,23 @@ export const FOREIGN_SESSION = errorReply(
 export const DEGRADED = errorReply(
   "TRYAGAIN this node is degraded and its requests time out; nothing was done, retry on another node",
 );
+
+export const LINK_ON_OTHER_PORT = errorReply(
+  "ERR an agent needs the main client port, not a Redlock, Sentinel or Cluster port",
+);
+
+export const LINK_VERSION_UNKNOWN = errorReply(
+  "ERR this node does not know the agent's protocol version; upgrade the nodes before the agents",
+);
+
+export const NO_RECEIPTS = errorReply(
+  "TRYAGAIN the cluster has not reached the feature level that agents need; finish its upgrade",
+);
+
+export const NOT_RESENT = errorReply(
+  "UNKNOWN the node that received this command failed, and the command cannot be repeated safely; it may have taken effect",
+);
+
+export const MESSAGES_MISSED = errorReply(
+  "ERR the subscriber may have missed messages while its node failed, and this node no longer has them",
+);

@@ -13,7 +13,10 @@ const KEYSPACE_CHANNEL = /^__key(space|event)@\d+__:/;
 
 type PublishedKind = "message" | NotificationKind;
 
-type Subscribers = Pick<PubSub, "deliver" | "watch" | "channels" | "patterns" | "shardChannels">;
+type Subscribers = Pick<
+  PubSub,
+  "deliver" | "deliverLogged" | "watch" | "channels" | "patterns" | "shardChannels"
+>;
 
 /** Returns the channel or key by which other nodes select the events for a subscription, or null if it may need any. */
 function nameFor(kind: SubscriptionKind, name: string): string | null {
@@ -53,7 +56,7 @@ export class EventMessages implements Audience {
       };
       for (const event of events) {
         if (event.kind === "message") {
-          this.#pubsub.deliver(event.channel, event.message, event.sharded);
+          this.#pubsub.deliverLogged(event);
         } else if ((sent.get(tenantOf(event.db)) ?? 0) < ENTRY_KEY_EVENTS_MAX) {
           const { db, key, name } = event;
           if (letters.includes("K")) notify(eventChannel("keyspace", db, key), name);

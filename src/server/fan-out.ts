@@ -4,7 +4,7 @@ import type { Viewer } from "../commands/access/visibility.ts";
 import { matchesChannel } from "../commands/redis/pubsub.ts";
 import type { Delivery } from "../group/tenant-meter.ts";
 import { bareName, ownerOf } from "../machine/namespace.ts";
-import type { Subscriber } from "./subscriber.ts";
+import type { MessageOrigin, Subscriber } from "./subscriber.ts";
 import { Frame } from "./subscriber.ts";
 
 /** A step ends after it has compared or copied about this many bytes. This only decides how often the time is checked. */
@@ -34,6 +34,7 @@ export interface Publication {
   /** A function is called at most once, and only if the message has a subscriber. */
   readonly message: string | (() => string);
   readonly sharded?: boolean;
+  readonly origin?: MessageOrigin;
   readonly skipsClusterPort?: boolean;
   readonly accepts?: (viewer: Viewer) => boolean;
 }
@@ -120,7 +121,7 @@ export class FanOut implements Delivery {
   *#send(listeners: Listeners, head: readonly string[]): Generator<void, void> {
     const { channel, message, accepts, skipsClusterPort = false } = this.#publication;
     const text = (this.#message ??= typeof message === "string" ? message : message());
-    const frame = new Frame([...head, text]);
+    const frame = new Frame([...head, text], this.#publication.origin);
     for (const [subscriber, since] of listeners) {
       if (since > this.#candidates.joins) return;
       const { session } = subscriber;

@@ -20,6 +20,7 @@ import type { SubscriptionPlan } from "../commands/plan.ts";
 import type { Subscriptions } from "../commands/server-port.ts";
 import type { Viewer } from "../commands/access/visibility.ts";
 import { UNMETERED } from "../group/tenant-meter.ts";
+import type { MessageEvent } from "../machine/events.ts";
 import { requiredText } from "../machine/keyspace/glob.ts";
 import { notifiedKey } from "../machine/keyspace/key-events.ts";
 import { bareName, isTenantDatabase, nameIn, namesIn, ownerOf } from "../machine/namespace.ts";
@@ -67,6 +68,8 @@ export class PubSub implements Subscriptions {
   #bytes = 0;
   /** By the database of the tenant; 0 for no tenant. */
   readonly #usage = new Map<number, Usage>();
+  /** The number of unfinished deliveries, by the database of the tenant. */
+  readonly #unfinished = new Map<number, number>();
   readonly #audiences: Audience[] = [];
   #bytesMax = SUBSCRIPTIONS_BYTES_MAX;
   /** The subscribers of the Sentinel port, if they are isolated. */
@@ -130,6 +133,16 @@ export class PubSub implements Subscriptions {
     return KINDS.every((kind) =>
       [...memberships[kind]].every((name) => accepts(bareName(name), kind === "pattern")),
     );
+  }
+
+  /** Returns the qualified names to which a client is subscribed, or undefined if there are none. */
+  subscriptionsOf(subscriber: Subscriber): Record<SubscriptionKind, Iterable<string>> | undefined {
+    return this.#memberships.get(subscriber);
+  }
+
+  /** True if a message for the tenant with this database, or 0 for none, has not reached all its subscribers yet. */
+  isDelivering(db: number): boolean {
+    return (this.#unfinished.get(db) ?? 0) > 0;
   }
 
   /** True if this node has no subscriptions. */
@@ -200,6 +213,13 @@ export class PubSub implements Subscriptions {
     return this.#start({ channel, message, sharded, skipsClusterPort }, late);
   }
 
+  /** Like {@link deliver}, for the message of a script or transaction. */
+  deliverLogged(origin: MessageEvent): void {
+    const { channel, message, sharded } = origin;
+    const skipsClusterPort = !sharded && this.#isReportedElsewhere(channel, message);
+    this.#start({ channel, message, sharded, skipsClusterPort, origin });
+  }
+
   /**
    * Like {@link deliver}, but builds the message from `subject` only if the channel has a subscriber. Skips the
    * subscribers that `maySee` rejects.
@@ -217,10 +237,22 @@ export class PubSub implements Subscriptions {
   #start(publication: Publication, late?: (receivers: number) => void): number | undefined {
     const fanOut = this.#fanOut(publication);
     if (fanOut === null) return 0;
-    this.meter.deliver(ownerOf(publication.channel), fanOut);
-    if (fanOut.isFinished) return fanOut.receivers;
-    fanOut.onFinished = late;
+    const owner = ownerOf(publication.channel);
+    this.#countUnfinished(owner, 1);
+    this.meter.deliver(owner, fanOut);
+    if (fanOut.isFinished) {
+      this.#countUnfinished(owner, -1);
+      return fanOut.receivers;
+    }
+    fanOut.onFinished = (receivers) => {
+      this.#countUnfinished(owner, -1);
+      late?.(receivers);
+    };
     return undefined;
+  }
+
+  #countUnfinished(db: number, change: number): void {
+    this.#unfinished.set(db, (this.#unfinished.get(db) ?? 0) + change);
   }
 
   /** Returns null if the message cannot have a subscriber. */

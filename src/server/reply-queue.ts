@@ -6,9 +6,11 @@
  */
 import { present } from "../base/assert.ts";
 import type { ClientIdentity } from "../base/client-identity.ts";
+import type { CommandName } from "../base/command-name.ts";
 import type { Reply } from "../base/reply.ts";
 import type { RequestTrace } from "../group/request-trace.ts";
 import type { ClientContext, Lane, RoutedSink } from "../router/lane.ts";
+import type { StreamCommand } from "./streams/connection-stream.ts";
 import type { StartedCommand } from "./tenants/command-queue.ts";
 import type { TrackedCommand } from "./tracker.ts";
 
@@ -39,6 +41,8 @@ export class PendingReply implements RoutedSink, ClientContext {
   isHeavy = false;
   /** Set while the command counts in the fair queue. */
   started: StartedCommand | null = null;
+  /** Set if this reply completes a command that has come through an agent. */
+  command: StreamCommand | null = null;
   readonly #owner: ReplyOwner;
   /** Kept for the slow log, and cleared once the command is done. */
   args: readonly string[];
@@ -84,6 +88,10 @@ export class PendingReply implements RoutedSink, ClientContext {
   /** The object serves as its own request context, which saves an allocation per command. */
   get context(): ClientContext {
     return this;
+  }
+
+  get name(): CommandName | null {
+    return this.command === null ? null : this.command.name;
   }
 
   get trace(): RequestTrace | null {
@@ -155,6 +163,11 @@ export class ReplyQueue {
     this.push(pending);
     this.#pushes += 1;
     this.holds(pending, bytes);
+  }
+
+  /** Marks the last entry, a subscription confirmation, as the end of the reply to a command. */
+  endsCommand(command: StreamCommand): void {
+    if (this.#tail !== null) this.#tail.command = command;
   }
 
   /** Inserts a push message before `next`, or at the end if that is null. Returns false instead if it would be first. */

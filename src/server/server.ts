@@ -20,7 +20,8 @@ import { defaultUser, findUser, needsLogin } from "../commands/access/acl-user.t
 import type { ListenerKind } from "../commands/session.ts";
 import { isSubscriber } from "../commands/redis/pubsub.ts";
 import type { Settings } from "../config/settings.ts";
-import { isTenantDatabase } from "../machine/namespace.ts";
+import type { NodeCore } from "../core/node-core.ts";
+import { isTenantDatabase, tenantOf } from "../machine/namespace.ts";
 import type { UsersState } from "../commands/access/unconfirmed-users.ts";
 import type { UserRecord } from "../machine/users.ts";
 import { defaultDecoderLimits, RequestDecoder } from "../resp/decoder.ts";
@@ -42,6 +43,8 @@ import { ClientSession } from "./session.ts";
 import { SlowLog } from "./slow-log.ts";
 import { StaleInput } from "./stale-input.ts";
 import { Counters } from "./statistics.ts";
+import type { LinkServer } from "./streams/links.ts";
+import { isLinkRequest, Links } from "./streams/links.ts";
 import { TenantTraffic } from "./tenants/tenant-traffic.ts";
 import { Tracking } from "./tracking.ts";
 import type { UserWatch } from "./user-watch.ts";
@@ -102,6 +105,8 @@ export class Server {
   isUnready = (): boolean => false;
   /** Null until the node serves. Until then, only the default user is known. */
   #users: UserWatch | null = null;
+  /** Null until the node serves. */
+  #links: Links | null = null;
   #nextId = 1;
   #flushScheduled = false;
   #stopping = false;
@@ -161,7 +166,11 @@ export class Server {
       outputLimits: (subscribed) => (subscribed ? this.#subscriberLimits : this.#settings.values),
       tlsError: (error) => this.tlsError(error),
       needsPassword: () => needsLogin({ authenticated: false }, this.#directory),
-      dispatch: (args, connection) => this.#run(args, connection),
+      dispatch: (args, connection) => {
+        if (connection.stream !== null) connection.stream.dispatch(args, connection);
+        else if (connection.session.commandsProcessed > 0 || !this.#opensLink(args, connection))
+          this.#run(args, connection);
+      },
       inputHeld: (bytes) => {
         this.#heldBytes += bytes;
         if (bytes > 0 && this.#heldBytes > heldBytesMax) this.#cutOffLargest("heldBytes");
@@ -303,6 +312,31 @@ export class Server {
     return this.#quota.logIn(id, db, this.#settings.values.maxClients);
   }
 
+  /** From now on, accepts the links of agents. */
+  serveAgents(core: NodeCore): void {
+    const server: LinkServer = {
+      pubsub: this.pubsub,
+      counters: this.counters,
+      warn: this.#warn,
+      isLeaving: () => this.#stopping || this.#evacuation !== null,
+      run: (args, connection) => this.#run(args, connection),
+      connect: (socket, address, localAddress) => {
+        this.counters.connectionsReceived += 1;
+        if (this.#makeRoom()) return this.#connectClient(socket, "plain", address, localAddress);
+        this.counters.connectionsRejected += 1;
+        return errors.TOO_MANY_CLIENTS;
+      },
+      admit: (id, { session }) => this.admit(id, tenantOf(session.db)),
+      wantsFlush: () => this.#scheduleFlush(),
+    };
+    this.#links = new Links(core, server);
+  }
+
+  /** The agents that have connections on this node, and those connections. */
+  get agents(): Links["counts"] {
+    return this.#links?.counts ?? { agents: 0, streams: 0 };
+  }
+
   connections(): Iterable<Connection> {
     return this.#connections.values();
   }
@@ -331,11 +365,13 @@ export class Server {
     }
     if (dirty.length === count) dirty.length = 0;
     else dirty.splice(0, count);
+    this.#links?.flush();
   }
 
   /** Begins an {@link Evacuation}, or extends it to all connections when the node stops during its removal. */
   evacuate(isStopping: boolean): void {
     this.#evacuation ??= new Evacuation(this.#clock, this.#settings.configuration.requestTimeoutMs);
+    this.#links?.announce();
     for (const connection of this.#connections.values()) {
       if (connection !== this.#caller) this.#evacuation.close(connection, isStopping);
     }
@@ -391,6 +427,7 @@ export class Server {
   /** Closes all remaining connections immediately. */
   destroyConnections(): void {
     for (const [socket] of this.#takeEarly()) socket.destroy();
+    this.#links?.closeAll();
     for (const connection of this.#connections.values()) connection.destroy();
   }
 
@@ -408,8 +445,27 @@ export class Server {
     if (this.#dispatch === null || connection.lifecycle.isEnding) return;
     if (this.#evacuation?.delays(args, connection, this.#host) !== true)
       this.#dispatch(args, connection);
-    // An HTTP client hears no announcement that would move it, so closing gives it a 503 response.
-    else if (this.#stopping || connection.session.rated !== "each") connection.dismiss();
+    // An HTTP client hears no announcement that would move it, so closing gives it a 503 response. An agent moves at once.
+    else if (this.#stopping || connection.session.rated !== "each" || connection.stream !== null)
+      connection.dismiss();
+  }
+
+  /** Handles the first command of a connection if it is an agent's request for a link. Returns false otherwise. */
+  #opensLink(args: readonly string[], connection: Connection): boolean {
+    const links = this.#links;
+    if (links === null || !isLinkRequest(args) || !this.#quota.has(connection.session.id))
+      return false;
+    const refusal = links.refusal(args, connection);
+    if (refusal !== null) {
+      connection.reply(refusal, args);
+      connection.end();
+      return true;
+    }
+    // The link keeps the connection's place among `maxclients` until its socket closes.
+    const { id } = connection.session;
+    this.#connections.delete(id);
+    links.open(id, connection.surrender());
+    return true;
   }
 
   #takeEarly(): [Socket, ListenerKind][] {
@@ -420,6 +476,10 @@ export class Server {
 
   #wantsFlush(connection: Connection): void {
     this.#dirty.push(connection);
+    this.#scheduleFlush();
+  }
+
+  #scheduleFlush(): void {
     if (this.#flushScheduled) return;
     this.#flushScheduled = true;
     this.#scheduler.defer(() => {
@@ -463,6 +523,7 @@ export class Server {
     if (evicted === null) return false;
     this.counters.connectionsRejected += 1;
     this.#connections.get(evicted)?.destroy();
+    this.#links?.close(evicted);
     return excess === 0;
   }
 
@@ -508,14 +569,25 @@ export class Server {
     if (settings.tcpKeepaliveSeconds > 0) {
       socket.setKeepAlive(true, settings.tcpKeepaliveSeconds * 1000);
     }
-    const { session } = this.#connect(socket, {
-      address: printAddress(socket.remoteAddress, socket.remotePort),
-      localAddress: printAddress(socket.localAddress, socket.localPort),
-      listener: kind,
-      db: kind === "redlock" ? redlockDatabase(this.#nodeId) : 0,
+    const address = printAddress(socket.remoteAddress, socket.remotePort);
+    this.#connectClient(socket, kind, address, printAddress(socket.localAddress, socket.localPort));
+  }
+
+  #connectClient(
+    socket: Socket,
+    listener: ListenerKind,
+    address: string,
+    localAddress: string,
+  ): Connection {
+    const connection = this.#connect(socket, {
+      address,
+      localAddress,
+      listener,
+      db: listener === "redlock" ? redlockDatabase(this.#nodeId) : 0,
       authenticated: !needsLogin({ authenticated: false }, this.#directory),
     });
-    this.#quota.opened(session.id, session.authenticated);
+    this.#quota.opened(connection.session.id, connection.session.authenticated);
+    return connection;
   }
 
   #connect(
@@ -551,11 +623,13 @@ export class Server {
 
   #sweep(now: number): void {
     this.traffic.sweep(now);
+    this.#links?.sweep(now);
     const limitMs = this.#settings.values.idleTimeoutSeconds * 1000;
     const isUnready = this.isUnready();
     for (const connection of this.#connections.values()) {
       if (connection.closeIfOverLimit() || connection.lifecycle.closeIfOverdue()) continue;
-      if (isUnready && mustMoveForMessages(connection)) {
+      // An agent moves its subscribers itself, if another node is ready.
+      if (isUnready && connection.stream === null && mustMoveForMessages(connection)) {
         connection.kill();
         continue;
       }

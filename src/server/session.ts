@@ -30,6 +30,7 @@ export class ClientSession implements Session {
   libraryVersion = "";
   user = "default";
   authenticated: boolean;
+  onLogin: ((user: string, password: string) => void) | null = null;
   access: SessionAccess | null = null;
   noEvict = false;
   noTouch = false;

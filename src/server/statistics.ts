@@ -6,6 +6,7 @@ export class Counters {
   inputBytes = 0;
   outputBytes = 0;
   errorReplies = 0;
+  streamsResumed = 0;
 
   reset(): void {
     this.connectionsReceived = 0;
@@ -14,5 +15,6 @@ export class Counters {
     this.inputBytes = 0;
     this.outputBytes = 0;
     this.errorReplies = 0;
+    this.streamsResumed = 0;
   }
 }

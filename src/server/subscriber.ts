@@ -2,22 +2,30 @@
 import type { PushReply, Reply, StatusReply } from "../base/reply.ts";
 import type { Viewer } from "../commands/access/visibility.ts";
 import type { ListenerKind } from "../commands/session.ts";
+import type { MessageEvent } from "../machine/events.ts";
 import type { Protocol } from "../resp/encoder.ts";
 import { encodeReply } from "../resp/encoder.ts";
+
+/** The place of a message in the log of its group. */
+export type MessageOrigin = Pick<MessageEvent, "group" | "index" | "position">;
 
 /** A push message, which the server sends without a request. */
 export interface Message {
   readonly reply: PushReply | StatusReply;
+  /** Set for the message of a script or transaction. */
+  readonly origin?: MessageOrigin | undefined;
   bytes(protocol: Protocol): Buffer;
 }
 
 /** A Pub/Sub message, encoded at most once per protocol version. */
 export class Frame implements Message {
   readonly reply: PushReply;
+  readonly origin: MessageOrigin | undefined;
   #resp2: Buffer | null = null;
   #resp3: Buffer | null = null;
 
-  constructor(items: readonly Reply[]) {
+  constructor(items: readonly Reply[], origin?: MessageOrigin) {
+    this.origin = origin;
     this.reply = { kind: "push", items };
   }
 

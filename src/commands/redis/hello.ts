@@ -46,6 +46,7 @@ function logIn(
     session.user = name;
     session.authenticated = true;
     session.access = user.bounds;
+    session.onLogin?.(name, password);
     return done();
   };
   const refuse = (): Reply => {

@@ -21,6 +21,11 @@ export class ClientQuota {
     return this.#anonymous.size + this.#databases.size;
   }
 
+  /** False for an in-process client. */
+  has(id: number): boolean {
+    return this.#anonymous.has(id) || this.#databases.has(id);
+  }
+
   opened(id: number, isLoggedIn: boolean): void {
     if (isLoggedIn) this.#assign(id, 0);
     else this.#anonymous.add(id);

@@ -79,7 +79,10 @@ export class TenantTraffic implements TenantMeter {
     let refusal: ErrorReply | null = null;
     if (limit) {
       if (session.rated === "next") session.rated = "none";
-      const excess = excessOf(plan, session);
+      const usual = excessOf(plan, session);
+      // A resent command may have run, so its client needs the result.
+      const isResent = connection.stream?.current.name?.isResent === true;
+      const excess = usual === "refuse" && isResent ? "delay" : usual;
       const waitMs = this.rates.request(db, limit.rate, excess, nowMs);
       if (excess !== "refuse") delayMs = waitMs;
       else if (waitMs > 0) refusal = tenantAboveRate(limit.name, limit.rate, waitMs);

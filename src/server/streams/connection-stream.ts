@@ -1,0 +1,30 @@
+/** What a `Connection` tells its stream, if it comes through an agent. */
+import type { CommandName } from "../../base/command-name.ts";
+import type { Reply } from "../../base/reply.ts";
+import type { Connection } from "../connection.ts";
+import type { Message } from "../subscriber.ts";
+
+export interface StreamCommand {
+  readonly stream: Pick<ConnectionStream, "answered">;
+  /** Null if the command is never resent. */
+  readonly name: CommandName | null;
+  /** The offset in the stream at which the command ends. */
+  readonly offset: number;
+  /** True if the command only restores the connection, so that its reply is not written. */
+  readonly isReplayed: boolean;
+}
+
+export interface ConnectionStream {
+  /** The command that was decoded last. */
+  readonly current: StreamCommand;
+  /** Receives each command instead of the server. */
+  dispatch(args: readonly string[], connection: Connection): void;
+  /** Corrects a reply to the current command that does not come from a group [S3]. */
+  immediate(reply: Reply): Reply;
+  /** Called when the complete reply to a command has been added to the output, before that is flushed. */
+  answered(command: StreamCommand, reply: Reply): void;
+  /** Returns false if the message must not be sent. */
+  accepts(message: Message): boolean;
+  /** Called before the node closes the connection so that its client continues elsewhere. */
+  dismissed(): void;
+}

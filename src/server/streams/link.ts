@@ -1,0 +1,158 @@
+/** The node's side of one agent's link. A frame that breaks the protocol closes the link, and nothing else. */
+import type { Socket } from "node:net";
+import type { AgentFrame, NodeFrame, OpenFrame, StatusFrame } from "../../agent/frames.ts";
+import {
+  AGENT_FRAME_BYTES_MAX,
+  decodeAgentFrame,
+  FrameSplitter,
+  LINK_ACCEPTED,
+  writeFrame,
+} from "../../agent/frames.ts";
+import { ByteWriter } from "../../base/bytes.ts";
+import type { Millis } from "../../base/ids.ts";
+import type { ErrorReply } from "../../base/reply.ts";
+import { descriptorOf, readDirectly, writeDirectly } from "../../transport/direct-io.ts";
+import type { Connection } from "../connection.ts";
+import { OUTPUT_PAUSE_BYTES } from "../connection-output.ts";
+import type { StreamCarrier, StreamHost } from "./stream.ts";
+import { Stream } from "./stream.ts";
+import type { StreamSocket } from "./stream-socket.ts";
+
+export interface LinkHost extends StreamHost {
+  nowMs(): Millis;
+  status(request: "unasked" | "idle" | "urgent"): StatusFrame;
+  /** Returns the connection of a stream, an error for its client, or null if the stream should use another node. */
+  connect(link: Link, socket: StreamSocket, frame: OpenFrame): Connection | ErrorReply | null;
+  /** Counts the link for the tenant of this connection. Returns false if that tenant has no room for it. */
+  admit(link: Link, connection: Connection): boolean;
+  wantsFlush(link: Link): void;
+  /** `problem` says how the agent has broken the protocol. */
+  closed(link: Link, problem: string | null): void;
+}
+
+export class Link implements StreamCarrier {
+  /** The ID of the connection that has become this link. */
+  readonly id: number;
+  readonly socket: Socket;
+  readonly streams = new Map<number, Stream>();
+  heardAtMs: Millis;
+  readonly #host: LinkHost;
+  readonly #descriptor: number;
+  readonly #writer = new ByteWriter();
+  readonly #splitter = new FrameSplitter(AGENT_FRAME_BYTES_MAX);
+  readonly #dirty = new Set<Stream>();
+  #lastHandle = 0;
+  #isAdmitted = false;
+  #isFlushWanted = false;
+  #isClosed = false;
+
+  /** Takes over the socket of a connection that has requested a link. */
+  constructor(id: number, socket: Socket, host: LinkHost) {
+    this.id = id;
+    this.socket = socket;
+    this.#host = host;
+    this.#descriptor = descriptorOf(socket);
+    this.heardAtMs = host.nowMs();
+    socket.removeAllListeners("data");
+    readDirectly(socket, (chunk) => this.#received(chunk));
+    socket.on("drain", () => socket.resume());
+    socket.on("end", () => this.close(null));
+    socket.on("close", () => this.close(null));
+    this.#writer.bytes(Buffer.from(LINK_ACCEPTED, "latin1"));
+    this.send(host.status("idle"));
+  }
+
+  send(frame: NodeFrame): void {
+    if (this.#isClosed) return;
+    writeFrame(this.#writer, frame);
+    this.#wantFlush();
+  }
+
+  wantsFlush(stream: Stream): void {
+    this.#dirty.add(stream);
+    this.#wantFlush();
+  }
+
+  loggedIn(connection: Connection): void {
+    this.#isAdmitted ||= this.#host.admit(this, connection);
+  }
+
+  closed(stream: Stream): void {
+    this.streams.delete(stream.handle);
+  }
+
+  flush(): void {
+    if (this.#dirty.size > 0) {
+      for (const stream of this.#dirty) stream.flush();
+      this.#dirty.clear();
+    }
+    this.#isFlushWanted = false;
+    if (this.#isClosed || this.#writer.length === 0) return;
+    writeDirectly(this.socket, this.#descriptor, Buffer.from(this.#writer.written()));
+    this.#writer.reset();
+    // Without the agent's credit, the streams soon reach their own limits.
+    if (this.socket.writableLength >= OUTPUT_PAUSE_BYTES) this.socket.pause();
+  }
+
+  /** Closes the link. Its agent resumes the streams elsewhere. */
+  close(problem: string | null): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    for (const stream of this.streams.values()) stream.abandon();
+    this.socket.destroy();
+    this.#host.closed(this, problem);
+  }
+
+  #wantFlush(): void {
+    if (this.#isFlushWanted) return;
+    this.#isFlushWanted = true;
+    this.#host.wantsFlush(this);
+  }
+
+  #received(chunk: Buffer): void {
+    if (this.#isClosed) return;
+    this.heardAtMs = this.#host.nowMs();
+    // Views of a plain array are cheaper to create than those of a Buffer.
+    const bytes = new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length);
+    if (!this.#splitter.push(bytes, this.#frameCame)) this.close("a malformed or oversized frame");
+  }
+
+  readonly #frameCame = (body: Uint8Array): boolean => {
+    const frame = decodeAgentFrame(body);
+    return frame !== null && this.#handle(frame) && !this.#isClosed;
+  };
+
+  /** Returns false if the frame breaks the protocol. */
+  #handle(frame: AgentFrame): boolean {
+    if (frame.kind === "probe") {
+      this.send(this.#host.status(frame.isUrgent ? "urgent" : "idle"));
+      return true;
+    }
+    if (frame.kind === "open") return this.#open(frame);
+    const stream = this.streams.get(frame.handle);
+    // The node may have closed the stream while the frame was on its way.
+    if (stream === undefined) return frame.handle <= this.#lastHandle;
+    if (frame.kind === "data") return stream.input(frame);
+    if (frame.kind === "credit") return stream.socket.credited(frame.bytes);
+    if (frame.kind === "end") stream.socket.receiveEnd();
+    else stream.abandon();
+    return true;
+  }
+
+  #open(frame: OpenFrame): boolean {
+    const { handle } = frame;
+    if (handle <= this.#lastHandle) return false;
+    this.#lastHandle = handle;
+    const stream = new Stream(frame, this.#host, this);
+    // Errors name the TLS ports of other nodes to a client whose socket has this property.
+    if ("encrypted" in this.socket) Object.assign(stream.socket, { encrypted: true });
+    const connection = this.#host.connect(this, stream.socket, frame);
+    if (connection === null) this.send({ kind: "close", handle, reason: "dismissed", error: "" });
+    else if ("kind" in connection) stream.refuse(connection);
+    else {
+      this.streams.set(handle, stream);
+      return stream.start(connection, frame);
+    }
+    return true;
+  }
+}

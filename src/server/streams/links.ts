@@ -1,0 +1,179 @@
+/** The links of the agents that are connected to this node. */
+import type { Socket } from "node:net";
+import type { OpenFrame, StatusFrame } from "../../agent/frames.ts";
+import { LINK_VERSION } from "../../agent/frames.ts";
+import { formatEndpoint } from "../../base/address.ts";
+import type { Millis } from "../../base/ids.ts";
+import { LINK_IDLE_MS } from "../../base/limits.ts";
+import type { ErrorReply } from "../../base/reply.ts";
+import { WarningThrottle } from "../../base/warning-throttle.ts";
+import { clusterIdOf } from "../../cluster/status/status.ts";
+import { isWord } from "../../commands/arguments.ts";
+import type { NodeCore } from "../../core/node-core.ts";
+import type { Connection } from "../connection.ts";
+import * as errors from "../error-replies.ts";
+import type { PubSub } from "../pubsub.ts";
+import type { Counters } from "../statistics.ts";
+import { LeaderCheck } from "./leader-check.ts";
+import type { LinkHost } from "./link.ts";
+import { Link } from "./link.ts";
+import { MessageLog } from "./message-log.ts";
+import type { StreamSocket } from "./stream-socket.ts";
+
+/** The part of the server that links use. */
+export interface LinkServer {
+  readonly pubsub: PubSub;
+  readonly counters: Counters;
+  /** True while the node moves its clients away. */
+  isLeaving(): boolean;
+  run(args: readonly string[], connection: Connection): void;
+  /** Opens a connection that counts against `maxclients`, or returns the error for its client. */
+  connect(socket: Socket, address: string, localAddress: string): Connection | ErrorReply;
+  /** Counts the link with this ID for the tenant of `connection`. Returns false if that has used up its share. */
+  admit(id: number, connection: Connection): boolean;
+  /** Requests a call of {@link Links.flush} at the end of the event loop iteration. */
+  wantsFlush(): void;
+  warn(text: string, address: string): void;
+}
+
+/** True for the command with which an agent turns its connection into a link. */
+export function isLinkRequest(args: readonly string[]): boolean {
+  return args.length === 3 && isWord(args[1] ?? "", "link") && isWord(args[0] ?? "", "client");
+}
+
+export class Links {
+  readonly #core: NodeCore;
+  readonly #server: LinkServer;
+  readonly #links = new Map<number, Link>();
+  readonly #check: LeaderCheck;
+  readonly #warning = new WarningThrottle();
+  #dirty: Link[] = [];
+  /** Null until the first link, so that a node without agents pays nothing. */
+  #host: LinkHost | null = null;
+
+  constructor(core: NodeCore, server: LinkServer) {
+    this.#core = core;
+    this.#server = server;
+    this.#check = new LeaderCheck(core);
+  }
+
+  /** The agents that have streams on this node, and those streams. */
+  get counts(): { readonly agents: number; readonly streams: number } {
+    const sizes = Array.from(this.#links.values(), ({ streams }) => streams.size);
+    return {
+      agents: sizes.filter((size) => size > 0).length,
+      streams: sizes.reduce((sum, size) => sum + size, 0),
+    };
+  }
+
+  /** Returns the error for a link request that this port or release cannot accept, or null. */
+  refusal([, , version]: readonly string[], { session }: Connection): ErrorReply | null {
+    if (session.listener !== "plain") return errors.LINK_ON_OTHER_PORT;
+    return version === LINK_VERSION ? null : errors.LINK_VERSION_UNKNOWN;
+  }
+
+  open(id: number, socket: Socket): void {
+    this.#host ??= this.#createHost();
+    this.#links.set(id, new Link(id, socket, this.#host));
+  }
+
+  close(id: number): void {
+    this.#links.get(id)?.close(null);
+  }
+
+  closeAll(): void {
+    this.flush();
+    for (const link of this.#links.values()) link.close(null);
+  }
+
+  /** Tells the agents that the node is leaving. Call it before the streams are dismissed. */
+  announce(): void {
+    for (const link of this.#links.values()) link.send(this.#status("unasked"));
+  }
+
+  flush(): void {
+    if (this.#dirty.length === 0) return;
+    const dirty = this.#dirty;
+    this.#dirty = [];
+    for (const link of dirty) link.flush();
+  }
+
+  /** Call this once per second. */
+  sweep(nowMs: Millis): void {
+    if (this.#host === null) return;
+    const { messages } = this.#host;
+    messages.sweep(nowMs);
+    const published = messages.published();
+    for (const link of this.#links.values()) {
+      if (nowMs - link.heardAtMs > LINK_IDLE_MS) link.close(null);
+      for (const stream of link.streams.values()) stream.catchUp(published);
+    }
+  }
+
+  #createHost(): LinkHost {
+    const { clock, scheduler } = this.#core;
+    const server = this.#server;
+    const messages = new MessageLog(this.#core);
+    messages.onGap = (missed) => {
+      for (const link of this.#links.values())
+        for (const stream of link.streams.values()) stream.missed(missed);
+    };
+    return {
+      scheduler,
+      messages,
+      pubsub: server.pubsub,
+      nowMs: () => clock.monotonicMs(),
+      run: (args, connection) => server.run(args, connection),
+      status: (request) => this.#status(request),
+      connect: (link, socket, frame) => this.#connect(link, socket, frame),
+      admit: ({ id }, connection) => server.admit(id, connection),
+      wantsFlush: (link) => {
+        this.#dirty.push(link);
+        server.wantsFlush();
+      },
+      closed: (link, problem) => {
+        this.#links.delete(link.id);
+        if (problem !== null && this.#warning.allows(clock.monotonicMs()))
+          server.warn(
+            `closed the link of an agent that sent ${problem}`,
+            addressOf(link, link.socket.remotePort),
+          );
+      },
+    };
+  }
+
+  #connect(link: Link, socket: StreamSocket, frame: OpenFrame): Connection | ErrorReply | null {
+    if (this.#server.isLeaving()) return null;
+    if (!this.#core.router.supportsReceipts) return errors.NO_RECEIPTS;
+    const { localAddress = "?", localPort = 0 } = link.socket;
+    const local = formatEndpoint({ host: localAddress, port: localPort });
+    const connection = this.#server.connect(
+      socket as unknown as Socket,
+      addressOf(link, frame.port),
+      local,
+    );
+    if (frame.resentThrough > 0 && !("kind" in connection))
+      this.#server.counters.streamsResumed += 1;
+    return connection;
+  }
+
+  #status(request: "unasked" | "idle" | "urgent"): StatusFrame {
+    const core = this.#core;
+    const isLeaving = this.#server.isLeaving();
+    return {
+      kind: "status",
+      isReply: request !== "unasked",
+      node: core.self,
+      cluster: clusterIdOf(core),
+      state: isLeaving ? "leaving" : core.clients.state === "ready" ? "ready" : "unready",
+      hasReceipts: core.router.supportsReceipts,
+      stamp: core.clock.wallMs(),
+      stalledMs: isLeaving ? 0 : this.#check.stalledMs(request === "urgent"),
+    };
+  }
+}
+
+/** The host is the link's own, because an agent could forge any other in the audit history. */
+function addressOf({ socket }: Link, port = 0): string {
+  return formatEndpoint({ host: socket.remoteAddress ?? "?", port });
+}

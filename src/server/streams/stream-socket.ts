@@ -1,0 +1,128 @@
+/** The socket of a stream's `Connection`. It implements the socket methods that a connection uses, and flow control. */
+import { EventEmitter } from "node:events";
+import { CREDIT_BYTES_MIN, DATA_OVERHEAD_BYTES, WINDOW_BYTES } from "../../agent/frames.ts";
+import type { Millis } from "../../base/ids.ts";
+import type { Scheduler } from "../../base/ports.ts";
+
+export interface SocketOwner {
+  output(bytes: Uint8Array): void;
+  credit(bytes: number): void;
+  /** Called once. `isComplete` is true if the connection has answered every command that it started. */
+  closed(isComplete: boolean): void;
+}
+
+export class StreamSocket extends EventEmitter {
+  /** The output beyond the agent's window. It has been sent, but counts as unsent, so the usual limits apply. */
+  writableLength = 0;
+  readonly #owner: SocketOwner;
+  readonly #scheduler: Scheduler;
+  #uncreditedOutput = 0;
+  /** The part of the agent's window that its input has used, and the part of that which the connection has read. */
+  #usedWindow = 0;
+  #readWindow = 0;
+  /** The input that arrived during a pause. Null marks its end. */
+  #held: (Buffer | null)[] = [];
+  #isPaused = false;
+  #isClosed = false;
+  #timeout: { readonly ms: Millis; readonly task: () => void; readonly cancel: () => void } | null =
+    null;
+
+  constructor(owner: SocketOwner, scheduler: Scheduler) {
+    super();
+    this.#owner = owner;
+    this.#scheduler = scheduler;
+  }
+
+  /** Passes input to the connection, and keeps no reference to it. Returns false if it exceeds the window. */
+  receive(bytes: Uint8Array): boolean {
+    this.#usedWindow += bytes.length + DATA_OVERHEAD_BYTES;
+    if (this.#usedWindow > WINDOW_BYTES) return false;
+    if (this.#isPaused || this.#held.length > 0)
+      this.#held.push(Buffer.from(new Uint8Array(bytes).buffer));
+    else this.#deliver(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length), true);
+    return true;
+  }
+
+  receiveEnd(): void {
+    if (this.#held.length > 0) this.#held.push(null);
+    else this.emit("end");
+  }
+
+  /** Returns false if the agent credits more than it was sent. */
+  credited(bytes: number): boolean {
+    if (bytes > this.#uncreditedOutput) return false;
+    const wasFull = this.writableLength > 0;
+    this.#countOutput(-bytes);
+    if (this.#timeout !== null) this.setTimeout(this.#timeout.ms, this.#timeout.task);
+    if (wasFull && this.writableLength === 0) this.emit("drain");
+    return true;
+  }
+
+  write(bytes: Uint8Array): void {
+    if (this.#isClosed) return;
+    this.#countOutput(bytes.length);
+    this.#owner.output(bytes);
+  }
+
+  pause(): void {
+    this.#isPaused = true;
+  }
+
+  resume(): void {
+    if (!this.#isPaused) return;
+    this.#isPaused = false;
+    if (this.#held.length > 0) this.#scheduler.defer(() => this.#deliverHeld());
+  }
+
+  setTimeout(ms: Millis, task: () => void): void {
+    this.#timeout?.cancel();
+    if (!this.#isClosed) this.#timeout = { ms, task, cancel: this.#scheduler.after(ms, task) };
+  }
+
+  /** Closes both directions, because the agent has all output and closes the application's connection itself. */
+  end(): void {
+    this.#close(true);
+  }
+
+  destroy(): void {
+    this.#close(false);
+  }
+
+  destroySoon(): void {
+    this.#close(false);
+  }
+
+  #close(isComplete: boolean): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#held = [];
+    this.#timeout?.cancel();
+    this.#owner.closed(isComplete);
+    this.#scheduler.defer(() => this.emit("close"));
+  }
+
+  #deliverHeld(): void {
+    let count = 0;
+    for (; !this.#isPaused && count < this.#held.length; count += 1) {
+      const chunk = this.#held[count] ?? null;
+      if (chunk === null) this.emit("end");
+      else this.#deliver(chunk, false);
+    }
+    this.#held.splice(0, count);
+  }
+
+  #deliver(chunk: Buffer, isBorrowed: boolean): void {
+    this.#readWindow += chunk.length + DATA_OVERHEAD_BYTES;
+    if (this.#readWindow >= CREDIT_BYTES_MIN) {
+      this.#owner.credit(this.#readWindow);
+      this.#usedWindow -= this.#readWindow;
+      this.#readWindow = 0;
+    }
+    this.emit("data", chunk, isBorrowed);
+  }
+
+  #countOutput(bytes: number): void {
+    this.#uncreditedOutput += bytes;
+    this.writableLength = Math.max(0, this.#uncreditedOutput - WINDOW_BYTES);
+  }
+}

@@ -1,0 +1,127 @@
+/**
+ * The state of a stream's connection, which the agent keeps. It is a list of the commands that recreate it. The next
+ * node runs them as ordinary commands, so a forged state gains no permission.
+ */
+import type { Login } from "../../agent/frames.ts";
+import { STATE_BYTES_MAX } from "../../agent/frames.ts";
+import { ByteReader, ByteWriter } from "../../base/bytes.ts";
+import { DATABASES } from "../../base/limits.ts";
+import { NameMap } from "../../base/name-map.ts";
+import type { Session } from "../../commands/session.ts";
+import { lookup } from "../../commands/table.ts";
+import { bareName } from "../../machine/namespace.ts";
+import type { SubscriptionKind } from "../pubsub.ts";
+
+type Arguments = readonly string[];
+
+export interface StreamState {
+  readonly commands: readonly Arguments[];
+  /** The versions of the keys of the WATCH command, in its order. */
+  readonly versions: readonly string[];
+}
+
+const RESTORING_COMMANDS = new Set([
+  ...["auth", "hello", "select", "watch", "subscribe", "psubscribe", "ssubscribe"],
+  ...["client|setinfo", "client|no-evict", "client|no-touch", "client|tracking"],
+]);
+
+const COMMANDS_MAX = 16;
+
+/** The channels of keyspace notifications, lock events and invalidations begin with this. They cannot be replayed. */
+const SERVER_CHANNEL_PREFIX = "__";
+
+export interface StateSources {
+  readonly session: Session;
+  /** The connection's own login. Null if it uses the agent's. */
+  readonly login: Login | null;
+  readonly subscriptions: Readonly<Record<SubscriptionKind, Iterable<string>>> | undefined;
+}
+
+/** Returns null if another node could not continue the connection without the client missing something [S5]. */
+export function encodeState(sources: StateSources): Uint8Array | null {
+  const state = stateOf(sources);
+  if (state === null) return null;
+  const writer = new ByteWriter();
+  for (const texts of [state.versions, ...state.commands]) {
+    writer.varint(texts.length);
+    for (const text of texts) {
+      if (writer.length + text.length > STATE_BYTES_MAX) return null;
+      writer.text(text);
+    }
+  }
+  return writer.length > STATE_BYTES_MAX ? null : writer.take();
+}
+
+/** Returns null if the state is malformed. An empty state is that of a new connection. */
+export function decodeState(bytes: Uint8Array): StreamState | null {
+  const reader = new ByteReader(bytes);
+  const lists: Arguments[] = [];
+  while (reader.remaining > 0 && lists.length <= COMMANDS_MAX)
+    lists.push(Array.from({ length: reader.count(1) }, () => reader.text()));
+  const [versions = [], ...commands] = lists;
+  const isRestoring = (args: Arguments): boolean =>
+    RESTORING_COMMANDS.has(lookup(args)?.spec.name ?? "");
+  return reader.finished() && commands.every(isRestoring) ? { commands, versions } : null;
+}
+
+/** Replaces the versions that the state's WATCH command has just read with the original ones. */
+export function restoreVersions({ watched }: Session, { commands, versions }: StreamState): void {
+  if (watched === null) return;
+  const [, ...keys] = commands.find(([name]) => name === "WATCH") ?? [];
+  const original = new NameMap<string>();
+  for (const [index, key] of keys.entries()) original.set(key, versions[index] ?? "");
+  for (const name of [...watched.keys.keys()]) {
+    const read = watched.keys.get(name);
+    if (read !== undefined)
+      watched.keys.set(name, { ...read, version: original.get(read.key) ?? "" });
+  }
+}
+
+function stateOf({ session, login, subscriptions }: StateSources): StreamState | null {
+  const { protocol, name, db, libraryName, libraryVersion, tracking } = session;
+  if (session.isMonitor) return null;
+  const commands: Arguments[] = [];
+  if (login !== null) commands.push(["AUTH", login.user, login.password]);
+  if (name !== "") commands.push(["HELLO", String(protocol), "SETNAME", name]);
+  else if (protocol !== 2) commands.push(["HELLO", String(protocol)]);
+  if (db > 0 && db < DATABASES) commands.push(["SELECT", String(db)]);
+  if (libraryName !== "") commands.push(["CLIENT", "SETINFO", "LIB-NAME", libraryName]);
+  if (libraryVersion !== "") commands.push(["CLIENT", "SETINFO", "LIB-VER", libraryVersion]);
+  if (session.noEvict) commands.push(["CLIENT", "NO-EVICT", "ON"]);
+  if (session.noTouch) commands.push(["CLIENT", "NO-TOUCH", "ON"]);
+  if (tracking !== null) {
+    // The target of a redirect is on this node, and CLIENT CACHING applies to a command that may be resent without it.
+    if (tracking.redirect !== 0 || tracking.optIn || tracking.optOut) return null;
+    commands.push([
+      ...["CLIENT", "TRACKING", "ON", ...(tracking.broadcast ? ["BCAST"] : [])],
+      ...tracking.prefixes.flatMap((prefix) => (prefix === "" ? [] : ["PREFIX", prefix])),
+      ...(tracking.noLoop ? ["NOLOOP"] : []),
+    ]);
+  }
+  const watched = [...(session.watched?.keys.values() ?? [])];
+  if (watched.some((key) => key.db !== db)) return null;
+  if (watched.length > 0) commands.push(["WATCH", ...watched.map(({ key }) => key)]);
+  const verbs = {
+    channel: "SUBSCRIBE",
+    pattern: "PSUBSCRIBE",
+    shardChannel: "SSUBSCRIBE",
+  } as const;
+  let bytes = 0;
+  for (const kind of ["channel", "pattern", "shardChannel"] as const) {
+    const args: string[] = [verbs[kind]];
+    for (const qualified of subscriptions?.[kind] ?? []) {
+      const channel = bareName(qualified);
+      bytes += 1 + channel.length;
+      if (bytes > STATE_BYTES_MAX || mayBeServerChannel(kind, channel)) return null;
+      args.push(channel);
+    }
+    if (args.length > 1) commands.push(args);
+  }
+  return { commands, versions: watched.map(({ version }) => version) };
+}
+
+function mayBeServerChannel(kind: SubscriptionKind, name: string): boolean {
+  if (kind === "shardChannel") return false;
+  if (name.startsWith(SERVER_CHANNEL_PREFIX)) return true;
+  return kind === "pattern" && /^_?[*?[\\]/.test(name);
+}

@@ -1,0 +1,382 @@
+/**
+ * One application connection that arrives through an agent. It is an ordinary `Connection` on a virtual socket. This
+ * class names its commands, and tells the agent how to resume it. `agent/README.md` has the invariants.
+ */
+import type { CloseReason, DataFrame, Login, NodeFrame, OpenFrame } from "../../agent/frames.ts";
+import type { CommandName } from "../../base/command-name.ts";
+import type { WallMillis } from "../../base/ids.ts";
+import type { Scheduler } from "../../base/ports.ts";
+import type { ErrorReply, Reply } from "../../base/reply.ts";
+import { isError } from "../../base/reply.ts";
+import { isSubscriber } from "../../commands/redis/pubsub.ts";
+import { isQueued } from "../../commands/redis/transaction.ts";
+import type { Command } from "../../commands/table.ts";
+import { lookup } from "../../commands/table.ts";
+import { resendUnknown } from "../../group/error-replies.ts";
+import { encodeReply } from "../../resp/encoder.ts";
+import type { Connection } from "../connection.ts";
+import * as errors from "../error-replies.ts";
+import type { PubSub } from "../pubsub.ts";
+import type { Message } from "../subscriber.ts";
+import { Frame } from "../subscriber.ts";
+import type { CommandKind } from "./command-kinds.ts";
+import { kindOf, mayWrite } from "./command-kinds.ts";
+import type { ConnectionStream, StreamCommand } from "./connection-stream.ts";
+import { MessageCursor } from "./message-cursor.ts";
+import type { MessageLog } from "./message-log.ts";
+import { StreamMessages } from "./stream-messages.ts";
+import { StreamSocket } from "./stream-socket.ts";
+import type { StreamState } from "./stream-state.ts";
+import { decodeState, encodeState, restoreVersions } from "./stream-state.ts";
+
+/** The `data` frames with different stamps that may wait for their commands to start. */
+const STAMPS_MAX = 65_536;
+
+const NOTHING = new Uint8Array(0);
+
+/** The errors that depend only on the command, so that every copy of it gets them. */
+const PERMANENT_ERROR = /^(ERR|LIMIT) /;
+
+export interface StreamHost {
+  readonly scheduler: Scheduler;
+  readonly pubsub: PubSub;
+  readonly messages: MessageLog;
+  /** Runs a command as for any other connection. */
+  run(args: readonly string[], connection: Connection): void;
+}
+
+/** The link of a stream. */
+export interface StreamCarrier {
+  send(frame: NodeFrame): void;
+  /** Requests a call of {@link Stream.flush} after the connections have written their output. */
+  wantsFlush(stream: Stream): void;
+  loggedIn(connection: Connection): void;
+  closed(stream: Stream): void;
+}
+
+interface Decoded extends StreamCommand {
+  readonly command: Command | null;
+  readonly kind: CommandKind;
+}
+
+export class Stream implements ConnectionStream {
+  readonly handle: number;
+  readonly socket: StreamSocket;
+  current: Decoded = {
+    stream: this,
+    name: null,
+    offset: 0,
+    isReplayed: false,
+    command: null,
+    kind: "plain",
+  };
+  #connection: Connection | null = null;
+  readonly #host: StreamHost;
+  readonly #carrier: StreamCarrier;
+  readonly #id: string;
+  readonly #agentLogin: Login | null;
+  #ownLogin: Login | null = null;
+  /** The offsets at which the stream was opened, see `OpenFrame`. */
+  readonly #opened: Pick<OpenFrame, "restart" | "answered" | "resentThrough">;
+  /** The offset of the connection's first input byte. The commands that restore the state precede `restart`. */
+  #base = 0;
+  #received: number;
+  /** The end and the stamp of each frame whose commands have not all started. */
+  #stamps: { end: number; readonly stamp: WallMillis }[] = [];
+  #stampsHead = 0;
+  /** The agent has the replies up to here. */
+  #delivered: number;
+  #answered: number;
+  #restart: number;
+  /** The commands up to here get no name, and the stream cannot be resumed until they are answered. */
+  #unnamedThrough = 0;
+  #isPinned = false;
+  #isInTransaction: boolean;
+  #isStateResumable = true;
+  #unsentState: Uint8Array | null = null;
+  #isResumableSent = true;
+  /** Set until the commands of the state have run. */
+  #restoring: { readonly state: StreamState; readonly cursor: MessageCursor } | null = null;
+  #messages: StreamMessages | null = null;
+  #isDismissed = false;
+  #isClosed = false;
+
+  constructor(frame: OpenFrame, host: StreamHost, carrier: StreamCarrier) {
+    const { handle, restart, answered, resentThrough } = frame;
+    this.handle = handle;
+    this.#host = host;
+    this.#carrier = carrier;
+    this.#id = frame.id;
+    this.#agentLogin = frame.login;
+    this.#opened = { restart, answered, resentThrough };
+    this.#received = restart;
+    this.#restart = restart;
+    this.#answered = answered;
+    this.#delivered = answered;
+    this.#isInTransaction = restart < answered;
+    this.socket = new StreamSocket(
+      {
+        output: (bytes) => this.#send(bytes),
+        credit: (bytes) => carrier.send({ kind: "credit", handle, bytes }),
+        closed: (isComplete) =>
+          this.#close(!this.#isDismissed ? "ended" : isComplete ? "dismissed" : "dropped"),
+      },
+      host.scheduler,
+    );
+  }
+
+  /** Starts the connection, which uses {@link socket}. Returns false if the frame's state or cursor is malformed. */
+  start(connection: Connection, frame: OpenFrame): boolean {
+    this.#connection = connection;
+    connection.stream = this;
+    const [state, cursor] = [decodeState(frame.state), MessageCursor.decode(frame.cursor)];
+    if (state === null || cursor === null) return false;
+    connection.session.onLogin = (user, password) => {
+      if (!this.current.isReplayed || this.#restoring?.state.commands[0]?.[0] === "AUTH")
+        this.#ownLogin = { user, password };
+      this.#carrier.loggedIn(connection);
+    };
+    const needsLogin = this.#agentLogin !== null && state.commands[0]?.[0] !== "AUTH";
+    const commands = needsLogin
+      ? [authCommand(this.#agentLogin), ...state.commands]
+      : state.commands;
+    const input = Buffer.concat(commands.map((args) => encodeReply(args, 2)));
+    this.#base = frame.restart - input.length;
+    if (commands.length === 0) return true;
+    this.#restoring = { state, cursor };
+    // The client has not sent these commands, so they do not count against its RATE.
+    connection.session.rated = "none";
+    this.socket.emit("data", input, false);
+    return true;
+  }
+
+  /** Closes a stream that cannot be opened or restored. */
+  refuse({ text }: ErrorReply): void {
+    // The client takes the error for the reply to its next command, which must not have run elsewhere.
+    const { answered, resentThrough } = this.#opened;
+    if (resentThrough === 0 && this.#answered === answered)
+      this.#send(Buffer.from(`-${text}\r\n`, "latin1"));
+    this.#close("refused", text);
+    this.#connection?.destroy();
+  }
+
+  /** Ends the stream on this node without a further frame. Commands that have not started never run. */
+  abandon(): void {
+    this.#isClosed = true;
+    this.#carrier.closed(this);
+    this.#connection?.destroy();
+  }
+
+  /** Returns false if the agent has broken the protocol. */
+  input({ bytes, stamp, answered }: DataFrame): boolean {
+    this.#received += bytes.length;
+    this.#delivered = Math.min(answered, this.#answered);
+    const last = this.#stamps.at(-1);
+    if (last?.stamp === stamp) last.end = this.#received;
+    else if (this.#stamps.push({ end: this.#received, stamp }) > STAMPS_MAX + this.#stampsHead) {
+      this.#connection?.cutOff();
+      return true;
+    }
+    return this.socket.receive(bytes);
+  }
+
+  dispatch(args: readonly string[], connection: Connection): void {
+    const { session } = connection;
+    const offset = this.#base + session.inputBytes - connection.input.unparsedBytes;
+    if (this.#restoring !== null && offset > this.#opened.restart)
+      return connection.holdBack(() => this.dispatch(args, connection));
+    const command = lookup(args);
+    const isQueuing = session.transaction !== null && command !== null && isQueued(command.spec);
+    const kind = isQueuing ? "plain" : kindOf(command);
+    const isReplayed = offset <= this.#opened.answered;
+    const isResent = offset <= this.#opened.resentThrough;
+    const stamp = this.#stampAt(offset);
+    const isNamed =
+      (kind === "plain" || kind === "setting") && !isReplayed && offset > this.#unnamedThrough;
+    const name: CommandName | null = isNamed
+      ? {
+          user: session.user,
+          stream: this.#id,
+          offset,
+          stamp,
+          isResent,
+          releaseAfter: this.#opened.resentThrough,
+          releaseThrough: this.#delivered,
+        }
+      : null;
+    this.current = { stream: this, name, offset, isReplayed, command, kind };
+    if (kind === "plain") this.#host.run(args, connection);
+    else if (kind === "setting") connection.inTurn(() => this.#host.run(args, connection));
+    else if (kind === "unrepeatable") {
+      if (isResent) connection.reply(errors.NOT_RESENT, args);
+      else this.#host.run(args, connection);
+    } else if (isResent) {
+      // The previous node undoes this command, even if its reply were delivered from here [S8].
+      connection.end();
+    } else {
+      this.#unnamedThrough = Infinity;
+      this.#isPinned ||= kind === "pinning";
+      this.#carrier.wantsFlush(this);
+      this.#host.run(args, connection);
+    }
+  }
+
+  immediate(reply: Reply): Reply {
+    const { name, command } = this.current;
+    if (name?.isResent !== true || command === null || !isError(reply) || !mayWrite(command))
+      return reply;
+    return PERMANENT_ERROR.test(reply.text) ? reply : resendUnknown(reply);
+  }
+
+  answered(answered: StreamCommand, reply: Reply): void {
+    const connection = this.#connection;
+    const { offset, kind, command, isReplayed } = answered as Decoded;
+    if (connection === null) return;
+    if (isReplayed) {
+      if (isError(reply)) this.refuse(reply);
+      else if (this.#restoring !== null && offset === this.#opened.restart)
+        this.#finishRestoring(connection);
+      return;
+    }
+    this.#answered = offset;
+    if (kind === "setting") this.#settingChanged(connection, command);
+    // The commands behind a long wait have stamps that are too old for receipts.
+    else if (kind === "blocking" && !this.#isPinned) this.#unnamedThrough = this.#received;
+    if (!this.#isInTransaction) this.#restart = offset;
+    // Queued again, the command might be accepted, and EXEC would then run although the client has seen it fail.
+    else if (isError(reply)) this.#isStateResumable = false;
+  }
+
+  accepts({ origin }: Message): boolean {
+    return (
+      origin === undefined ||
+      (this.#restoring === null && this.#messages?.accepts(origin) !== false)
+    );
+  }
+
+  dismissed(): void {
+    if (this.#isDismissed || this.#connection?.lifecycle.isEnding !== false) return;
+    this.catchUp(this.#host.messages.published());
+    this.#isDismissed = true;
+  }
+
+  /** Refreshes the cursor of a subscriber. Do not call it while an entry is being applied. */
+  catchUp(published: MessageCursor): void {
+    const messages = this.#messages;
+    if (messages === null || this.#connection?.lifecycle.isEnding !== false) return;
+    if (messages.catchUp(published) || !this.#isResumableSent) this.#carrier.wantsFlush(this);
+  }
+
+  /** Closes a subscriber that needs messages which this node has missed. */
+  missed(cursor: MessageCursor): void {
+    if (this.#messages?.includes(cursor) === false) this.#connection?.kill();
+  }
+
+  /** Sends changed flags and cursors, unless they will accompany the connection's output. */
+  flush(): void {
+    if (this.#connection?.hasOutput === false) this.#send(NOTHING);
+  }
+
+  #send(bytes: Uint8Array): void {
+    if (this.#isClosed) return;
+    const connection = this.#connection;
+    const messages = this.#messages;
+    const isOver = connection === null || (connection.lifecycle.isEnding && !this.#isDismissed);
+    const isResumable =
+      !isOver &&
+      this.#isStateResumable &&
+      this.#answered >= this.#unnamedThrough &&
+      messages?.isCursorExact !== false;
+    const isListening =
+      this.#restoring !== null ||
+      messages !== null ||
+      (connection?.session.tracking ?? null) !== null;
+    this.#carrier.send({
+      kind: "out",
+      handle: this.handle,
+      answered: this.#answered,
+      restart: this.#restart,
+      isResumable,
+      isListening,
+      state: this.#unsentState,
+      cursor: messages?.takeCursor() ?? null,
+      bytes,
+    });
+    this.#unsentState = null;
+    this.#isResumableSent = isResumable;
+  }
+
+  #close(reason: CloseReason, error = ""): void {
+    if (this.#isClosed) return;
+    // The agent must have the latest cursor, and must know if a command has tied the stream to this node.
+    if (reason === "dismissed") this.#send(NOTHING);
+    this.#isClosed = true;
+    this.#carrier.send({ kind: "close", handle: this.handle, reason, error });
+    this.#carrier.closed(this);
+  }
+
+  /** Returns the stamp of the frame that contains the byte before `offset`. Offsets must be asked in ascending order. */
+  #stampAt(offset: number): WallMillis {
+    const stamps = this.#stamps;
+    while ((stamps[this.#stampsHead]?.end ?? Infinity) < offset) this.#stampsHead += 1;
+    const { stamp = 0, end = Infinity } = stamps[this.#stampsHead] ?? {};
+    if (end === offset && offset > this.#opened.restart) this.#stampsHead += 1;
+    if (this.#stampsHead === stamps.length) stamps.length = 0;
+    else if (this.#stampsHead > stamps.length / 2) this.#stamps = stamps.slice(this.#stampsHead);
+    else return stamp;
+    this.#stampsHead = 0;
+    return stamp;
+  }
+
+  #finishRestoring(connection: Connection): void {
+    // The reply may have come from an entry whose messages are still being published.
+    this.#host.scheduler.defer(() => {
+      const restoring = this.#restoring;
+      if (restoring === null || connection.lifecycle.isClosed || connection.lifecycle.isEnding)
+        return;
+      const { session } = connection;
+      this.#restoring = null;
+      session.rated = "each";
+      restoreVersions(session, restoring.state);
+      if (isSubscriber(session))
+        this.#messages = new StreamMessages(connection, this.#host, restoring.cursor);
+      if (this.#messages?.replay() === false) return this.refuse(errors.MESSAGES_MISSED);
+      if (session.tracking !== null && session.protocol === 3)
+        connection.push(new Frame(["invalidate", null]));
+      connection.release();
+    });
+  }
+
+  #settingChanged(connection: Connection, command: Command | null): void {
+    const { session } = connection;
+    // A resumed transaction is queued again, so the state stays the one before MULTI.
+    this.#isInTransaction = session.transaction !== null;
+    if (this.#isInTransaction) return;
+    if (command?.spec.name === "reset") this.#resetLogin(connection);
+    const { pubsub, messages, scheduler } = this.#host;
+    const subscriptions = pubsub.subscriptionsOf(connection);
+    this.#unsentState = encodeState({ session, login: this.#ownLogin, subscriptions });
+    this.#isStateResumable = this.#unsentState !== null;
+    if (subscriptions === undefined) this.#messages = null;
+    else if (this.#messages === null)
+      this.#messages = new StreamMessages(connection, this.#host, messages.published());
+    // A replay must not include the messages that a new channel had before its subscription.
+    else scheduler.defer(() => this.catchUp(messages.published()));
+  }
+
+  /** RESET returns to the agent's login. As the default user, the client would take its locks in the wrong database. */
+  #resetLogin(connection: Connection): void {
+    const login = this.#agentLogin;
+    this.#ownLogin = null;
+    if (login === null) return;
+    connection.holdBack(() => {
+      this.current = { ...this.current, name: null, isReplayed: true };
+      this.#host.run(authCommand(login), connection);
+    });
+    this.#host.scheduler.defer(() => connection.release());
+  }
+}
+
+function authCommand({ user, password }: Login): readonly string[] {
+  return ["AUTH", user, password];
+}
