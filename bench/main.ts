@@ -42,8 +42,8 @@ import { measureGrowth } from "./scale/growth.ts";
 import { measurePeak, peakTable } from "./scale/peak.ts";
 import { measureScale, scaleTable } from "./scale/scale.ts";
 import { measureSoak, soakTable } from "./soak/soak.ts";
-import { tenantsTable } from "./tenants/table.ts";
-import { measureTenants } from "./tenants/tenants.ts";
+import { honestTable, tenantsTable } from "./tenants/table.ts";
+import { measureHonest, measureTenants } from "./tenants/tenants.ts";
 import { trafficTable } from "./traffic/tables.ts";
 
 const EXIT_FAILED = 1;
@@ -113,6 +113,7 @@ async function run(options: BenchOptions): Promise<void> {
     growth: null,
     peak: null,
     tenants: null,
+    honest: null,
     fairness: null,
     peers: null,
     deployments: null,
@@ -190,16 +191,15 @@ async function runSection(
       report.embedded = await measureEmbedded(short);
       console.log(`## Embedded history database\n\n${loadTable(report.embedded)}\n`);
       break;
-    case "tenants":
-      report.tenants = await measureTenants({
-        directory,
-        short,
-        rounds,
-        workloads: options.workloads,
-        progress,
-      });
+    case "tenants": {
+      const { workloads, seconds } = options;
+      const run = { directory, short, rounds, workloads, seconds, progress };
+      report.honest = await measureHonest(run);
+      console.log(`## Tenants that are alone\n\n${honestTable(report.honest, !short)}\n`);
+      report.tenants = await measureTenants(run);
       console.log(`## Tenant isolation\n\n${tenantsTable(report.tenants, !short)}\n`);
       break;
+    }
     case "fairness":
       report.fairness = await measureFairness({
         directory,

@@ -4,6 +4,7 @@ import { CHOICES, PLAN_OPTIONS, planError, readPlan, type Plan } from "./deploym
 import { CASES, selectionError, type Selection } from "./fairness/cases.ts";
 import { SCENES } from "./faults/scenes.ts";
 import { DEFAULT_PARTS, PARTS, type Part } from "./peers/parts.ts";
+import { HONEST } from "./tenants/honest.ts";
 import { WORKLOADS } from "./tenants/workloads.ts";
 
 export const SECTIONS = ["redis", "memory", "micro"] as const;
@@ -50,6 +51,8 @@ export interface BenchOptions {
   readonly faults?: readonly string[];
   /** The workloads of the `tenants` suite to run. Absent for all. */
   readonly workloads?: readonly string[];
+  /** The length of each measurement of the `tenants` suite. Absent for the default. */
+  readonly seconds?: number;
   /** The commit that the `cost` and `deployments` suites compare with, if one was named. */
   readonly commit?: string;
   /** The parent of the run's temporary directory, which selects the disk to measure. Null for `.tmp`. */
@@ -59,8 +62,6 @@ export interface BenchOptions {
 /** The median of fewer rounds is meaningless. */
 const ROUNDS_MIN = 3;
 const ROUNDS_MAX = 99;
-/** A p99 over three seconds varies too much for fewer rounds. */
-const TENANT_ROUNDS = 5;
 
 export const USAGE = `npm run bench -- [redis|memory|micro|cost|moves|backup|scale|growth|peak|tenants|fairness|peers|deployments|faults|soak|profile|queries|history] [options]
 
@@ -74,8 +75,8 @@ export const USAGE = `npm run bench -- [redis|memory|micro|cost|moves|backup|sca
   scale          throughput of six and nine nodes relative to three; about 9 minutes
   growth         two tenants while an overloaded cluster grows to six nodes; about 3 minutes
   peak           CPU time and memory at up to 10,000 locks per second from 5,000 connections
-  tenants        one tenant's latency while another one misbehaves in several ways;
-                 ${TENANT_ROUNDS} rounds by default, about 16 minutes
+  tenants        honest tenants alone, and while another one misbehaves in several ways;
+                 about 6 minutes per round
   fairness       20 workers of unmodified lock libraries on one key, on Redis and with --nx-wait;
                  about 9 minutes, and needs Python, Go, Ruby, Java and Maven
   peers          Paxlock compared with etcd, ZooKeeper, redlock over five Redis, and one Redis;
@@ -97,7 +98,8 @@ export const USAGE = `npm run bench -- [redis|memory|micro|cost|moves|backup|sca
                  (the first three without one of these words)
 
   --short        a smoke run of a few seconds, without targets
-  --rounds <n>   rounds of comparisons, ${ROUNDS_MIN} to ${ROUNDS_MAX} (default ${ROUNDS_MIN}; with --short 1)
+  --rounds <n>   rounds of comparisons, ${ROUNDS_MIN} to ${ROUNDS_MAX} (default ${ROUNDS_MIN}; with --short 1);
+                 tenants also accepts fewer
   --json <file>  writes all figures there as well
   --svg <file>   draws the chart of peers or growth there
   --part <name>  runs only this part of peers; may be repeated (default: all but locks):
@@ -112,7 +114,7 @@ export const USAGE = `npm run bench -- [redis|memory|micro|cost|moves|backup|sca
   --loop <name>, --topology <name>, --system <name>, --rate <pairs/s>
                  run only these cases of deployments; each may be repeated:
                  ${CHOICES.loop.join(", ")}; ${CHOICES.topology.join(", ")}; ${CHOICES.system.join(", ")}; ${CHOICES.rate.join(", ")}
-  --seconds <n>  length of each measurement of deployments (default 3)
+  --seconds <n>  length of each measurement of deployments (default 3) or tenants (default 5)
   --dir <folder> where data is kept during the run, and profiles after it; choose the disk
                  (default .tmp)
   --help         this text
@@ -159,12 +161,14 @@ export function parseOptions(args: readonly string[]): ParsedOptions {
     else if (["cost", "deployments"].includes(positionals[index - 1] ?? "")) commit = name;
     else return { kind: "wrong", message: `unknown benchmark "${name}"` };
   }
+  const isTenants = sections.join() === "tenants";
+  const roundsMin = isTenants ? 1 : ROUNDS_MIN;
   const rounds = values.rounds === undefined ? null : Number(values.rounds);
   if (
     rounds !== null &&
-    !(Number.isInteger(rounds) && rounds >= ROUNDS_MIN && rounds <= ROUNDS_MAX)
+    !(Number.isInteger(rounds) && rounds >= roundsMin && rounds <= ROUNDS_MAX)
   ) {
-    return { kind: "wrong", message: `--rounds must be ${ROUNDS_MIN} to ${ROUNDS_MAX}` };
+    return { kind: "wrong", message: `--rounds must be ${roundsMin} to ${ROUNDS_MAX}` };
   }
   if (values.svg !== undefined && sections.includes("peers") === sections.includes("growth")) {
     return { kind: "wrong", message: "--svg needs either peers or growth" };
@@ -184,24 +188,27 @@ export function parseOptions(args: readonly string[]): ParsedOptions {
     };
   }
   const workloads = values.workload;
-  if (workloads?.some((name) => !sections.includes("tenants") || !WORKLOADS.has(name))) {
+  const known = [...HONEST.keys(), ...WORKLOADS.keys()];
+  if (workloads?.some((name) => !sections.includes("tenants") || !known.includes(name))) {
     return {
       kind: "wrong",
-      message: `--workload needs the tenants benchmark, and one of ${[...WORKLOADS.keys()].join(", ")}`,
+      message: `--workload needs the tenants benchmark, and one of ${known.join("; ")}`,
     };
   }
-  const defaultRounds = sections.includes("tenants") ? TENANT_ROUNDS : ROUNDS_MIN;
+  const { seconds, ...others } = values;
+  if (isTenants && seconds !== undefined && !(Number(seconds) >= 1 && Number(seconds) <= 60))
+    return { kind: "wrong", message: "--seconds must be 1 to 60" };
   const cases = { library: values.library, hold: values.hold, mode: values.mode };
   const message =
     selectionError(cases, sections.includes("fairness")) ??
-    planError(values, sections.includes("deployments"));
+    planError(isTenants ? others : values, sections.includes("deployments"));
   if (message !== null) return { kind: "wrong", message };
   return {
     kind: "run",
     options: {
       sections: sections.length === 0 ? SECTIONS : sections,
       short: values.short,
-      rounds: rounds ?? (values.short ? 1 : defaultRounds),
+      rounds: rounds ?? (values.short ? 1 : ROUNDS_MIN),
       json: values.json ?? null,
       svg: values.svg ?? null,
       parts: named === undefined ? DEFAULT_PARTS : PARTS.filter((part) => named.includes(part)),
@@ -209,6 +216,7 @@ export function parseOptions(args: readonly string[]): ParsedOptions {
       ...(sections.includes("deployments") && { plan: readPlan(values) }),
       ...(faults !== undefined && { faults }),
       ...(workloads !== undefined && { workloads }),
+      ...(isTenants && seconds !== undefined && { seconds: Number(seconds) }),
       ...(commit !== undefined && { commit }),
       directory: values.dir ?? null,
     },

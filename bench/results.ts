@@ -12,7 +12,7 @@ import type { GrowthReport } from "./scale/growth-results.ts";
 import type { PeakRow } from "./scale/peak.ts";
 import type { ScaleRow } from "./scale/scale.ts";
 import type { SoakRow } from "./soak/soak.ts";
-import type { TenantRow } from "./tenants/results.ts";
+import type { HonestRow, TenantRow } from "./tenants/results.ts";
 import type { TrafficRow } from "./traffic/traffic.ts";
 
 export interface Report {
@@ -31,6 +31,7 @@ export interface Report {
   growth: GrowthReport | null;
   peak: readonly PeakRow[] | null;
   tenants: readonly TenantRow[] | null;
+  honest: readonly HonestRow[] | null;
   fairness: readonly FairnessRow[] | null;
   peers: PeersReport | null;
   deployments: DeploymentsReport | null;

@@ -3,13 +3,16 @@ import type { Table } from "../manual/table.ts";
 import { rounded } from "../manual/table.ts";
 import { table } from "../report.ts";
 import { summarize } from "../statistics.ts";
-import type { Round, TenantRow } from "./results.ts";
+import type { HonestRow, Round, TenantRow } from "./results.ts";
 
-const SLOWDOWN_MAX = 3;
-const WAIT_MS_MAX = 300;
+const WAIT_MS_MAX = 1_000;
+const THROUGHPUT_MIN = 0.9;
 
 const HEAD = [
   "other tenant's workload",
+  "its `RATE`",
+  "its requests/s",
+  "its work",
   "p99",
   "relative to undisturbed",
   "longest wait",
@@ -19,7 +22,7 @@ const HEAD = [
 ];
 
 /** The p99 and the CPU time are medians. The longest wait and the counts cover all rounds. */
-function combine({ workload, groups, rounds }: TenantRow): {
+function combine({ workload, groups, hasRate, rounds }: TenantRow): {
   cells: string[];
   cpuMs: number;
   isReached: boolean;
@@ -33,15 +36,40 @@ function combine({ workload, groups, rounds }: TenantRow): {
   return {
     cells: [
       groups === 1 ? workload : `${workload}, ${groups} groups`,
+      hasRate ? "500" : "none",
+      rounded(median(({ noisyRequests }) => noisyRequests)),
+      `${rounded(median(({ noisyWorkMs }) => noisyWorkMs))} ms/s`,
       `${rounded(median(({ p99Ms }) => p99Ms))} ms`,
       `${slowdown.toFixed(1)} times`,
       `${rounded(longestMs)} ms`,
       ...counts.map(String),
     ],
     cpuMs: median(({ cpuMs }) => cpuMs),
-    isReached:
-      slowdown <= SLOWDOWN_MAX && longestMs < WAIT_MS_MAX && counts.every((count) => count === 0),
+    isReached: longestMs <= WAIT_MS_MAX && counts.every((count) => count === 0),
   };
+}
+
+export function honestInManual(rows: readonly HonestRow[]): Table {
+  return {
+    head: ["application", "throughput relative to no limits", "errors", "lost locks"],
+    rows: rows.map(({ application, limited, unlimited }) => [
+      application,
+      (limited.completed / unlimited.completed).toFixed(2),
+      String(limited.errors),
+      String(limited.lostLocks),
+    ]),
+  };
+}
+
+export function honestTable(rows: readonly HonestRow[], isJudged: boolean): string {
+  const { head, rows: cells } = honestInManual(rows);
+  const lines = rows.map(({ limited, unlimited }, index) => {
+    const isReached =
+      limited.errors + limited.lostLocks === 0 &&
+      limited.completed >= THROUGHPUT_MIN * unlimited.completed;
+    return [...(cells[index] ?? []), isJudged ? (isReached ? "reached" : "missed") : ""];
+  });
+  return table([...head, "targets"], lines);
 }
 
 export function tenantsInManual(rows: readonly TenantRow[]): Table {

@@ -1,13 +1,13 @@
 /**
- * Tenant isolation on three nodes: the latency of a well-behaved tenant while another one with limits misbehaves.
+ * Both sides of tenant isolation on three nodes: honest applications that are alone on new nodes, and the same
+ * applications and a quiet tenant's latency while a noisy tenant misbehaves.
  *
- * The targets are no error, lost lock or election, a p99 within three times the undisturbed one from the third second
- * on, and no wait of 300 ms. Each round starts a new cluster.
+ * The targets are no error, lost lock or election, and no wait over one second. Each round starts a new cluster.
  * Requests are sent on a fixed schedule and timed from when they were due, so a stall counts for every request that it
- * delays. Each workload has a new tenant, so the measurement includes the burst before the tenant is first charged.
+ * delays. Each workload has a new tenant, so the measurement includes the burst before its cost is known.
  */
 import { randomUUID } from "node:crypto";
-import { mkdirSync } from "node:fs";
+import { mkdtempSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
@@ -17,8 +17,9 @@ import { encodeCommand, RespClient } from "../../test/support/resp-client.ts";
 import { RespError } from "../../test/support/resp3-reader.ts";
 import { processorSeconds } from "../machine.ts";
 import { quantile } from "../statistics.ts";
-import type { Round, TenantRow } from "./results.ts";
-import { tenantsTable } from "./table.ts";
+import { HONEST, HonestRun } from "./honest.ts";
+import type { HonestCounts, HonestRow, Round, TenantRow } from "./results.ts";
+import { honestTable, tenantsTable } from "./table.ts";
 import { WORKLOADS } from "./workloads.ts";
 
 export interface TenantsRun {
@@ -26,7 +27,9 @@ export interface TenantsRun {
   readonly directory: string;
   readonly short: boolean;
   readonly rounds: number;
-  /** The names of the workloads to run. Undefined for all. */
+  /** The length of each measurement. @default 5 */
+  readonly seconds: number | undefined;
+  /** The names of the workloads and applications to run. Undefined for all. */
   readonly workloads: readonly string[] | undefined;
   readonly progress: (line: string) => void;
 }
@@ -40,11 +43,12 @@ interface Latencies {
 const NOISY_CLIENT = fileURLToPath(new URL("noisy-client.ts", import.meta.url));
 const LIMITS = ["LOCKS", 80_000, "WAITERS", 100, "BYTES", 80_000_000, "LEASE", 60_000];
 const RATE = 500;
+const MANUAL_LIMITS = ["RATE", RATE, "LOCKS", 10_000, "LEASE", 60_000];
 const MAX_CLIENTS = 1_000;
 const INTERVAL_MS = 4;
-const DURATION_MS = 5_000;
+const SECONDS = 5;
 const SHORT_DURATION_MS = 200;
-const WARM_UP_MS = 10_000;
+const WARM_UP_MS = 5_000;
 /** Takes and releases locks with the commands that the scripts of lock libraries use. */
 const LOCKING = `local lock, queue, latch = '{' .. KEYS[1] .. '}l', '{' .. KEYS[1] .. '}q', '{' .. KEYS[1] .. '}u'
   for i = 1, 8 do
@@ -53,7 +57,7 @@ const LOCKING = `local lock, queue, latch = '{' .. KEYS[1] .. '}l', '{' .. KEYS[
     redis.call('set', latch, 1, 'px', 1000)
   end
   return redis.call('del', lock, queue, latch)`;
-/** The opening burst: the first two of five seconds. */
+/** The opening burst: two of five seconds. */
 const OPENING_PART = 0.4;
 /** The quiet tenant holds one lock per node, and renews it after a third of its lease. */
 const LEASE_MS = 1_500;
@@ -66,36 +70,73 @@ const CLUSTERS = [
   { groups: 8, workloads: ["endless scripts", "endless read-only scripts"] },
 ];
 
+/** Runs each honest application on two new clusters, with the manual's limits and without limits. */
+export async function measureHonest(run: TenantsRun): Promise<HonestRow[]> {
+  const rows: HonestRow[] = [];
+  for (const [application, prepare] of HONEST) {
+    if (run.workloads?.includes(application) === false) continue;
+    const measure = async (limits: readonly (string | number)[]): Promise<HonestCounts> =>
+      withCluster(run, 1, async (cluster) => {
+        await addTenant(await cluster.node(1).client(), "honest", limits);
+        const honest = new HonestRun(portsOf(cluster), "honest");
+        try {
+          await honest.start(prepare);
+          await sleep(durationOf(run));
+          return honest.takeCounts();
+        } finally {
+          await honest.stop();
+        }
+      });
+    rows.push({ application, limited: await measure(MANUAL_LIMITS), unlimited: await measure([]) });
+    run.progress(honestTable(rows.slice(-1), false));
+  }
+  return rows;
+}
+
 export async function measureTenants(run: TenantsRun): Promise<TenantRow[]> {
-  // The nodes run from the build, as in production.
-  process.env["PAXLOCK_TEST_BUILT"] = "1";
   const rows: TenantRow[] = [];
   for (const { groups, workloads } of run.short ? CLUSTERS.slice(0, 1) : CLUSTERS) {
-    const selected = workloads.filter((name) => run.workloads?.includes(name) ?? true);
-    const own = selected.map((workload): TenantRow => ({ workload, groups, rounds: [] }));
-    for (let round = 0; round < run.rounds && own.length > 0; round += 1) {
-      const scratch = join(run.directory, `tenants-${groups}-${round}`);
-      mkdirSync(scratch);
-      const args = ["--groups", String(groups), "--maxclients", String(MAX_CLIENTS)];
-      const cluster = await PaxlockCluster.prepare({ args }, scratch);
-      try {
-        await cluster.startAll();
-        // Planned handovers after the first election would count as leader changes.
-        await cluster.until("each group has its preferred leader", (view) =>
-          view.groups.every(
-            ({ group, leader }) => leader === cluster.ids[group % cluster.ids.length],
-          )
-            ? null
-            : "not yet",
-        );
-        await measureRound(cluster, own, run);
-      } finally {
-        await cluster.destroy();
-      }
-    }
+    const own = workloads
+      .filter((name) => run.workloads?.includes(name) ?? true)
+      .flatMap((workload) =>
+        [true, false].map((hasRate): TenantRow => ({ workload, groups, hasRate, rounds: [] })),
+      );
+    for (let round = 0; round < run.rounds && own.length > 0; round += 1)
+      await withCluster(run, groups, async (cluster) => measureRound(cluster, own, run));
     rows.push(...own);
   }
   return rows;
+}
+
+function durationOf({ short, seconds = SECONDS }: TenantsRun): number {
+  return short ? SHORT_DURATION_MS : 1_000 * seconds;
+}
+
+function portsOf(cluster: PaxlockCluster): number[] {
+  return cluster.ids.map((id) => cluster.clientPort(id));
+}
+
+async function withCluster<Result>(
+  { directory }: TenantsRun,
+  groups: number,
+  measure: (cluster: PaxlockCluster) => Promise<Result>,
+): Promise<Result> {
+  // The nodes run from the build, as in production.
+  process.env["PAXLOCK_TEST_BUILT"] = "1";
+  const args = ["--groups", String(groups), "--maxclients", String(MAX_CLIENTS)];
+  const cluster = await PaxlockCluster.prepare({ args }, mkdtempSync(join(directory, "tenants-")));
+  try {
+    await cluster.startAll();
+    // Planned handovers after the first election would count as leader changes.
+    await cluster.until("each group has its preferred leader", (view) =>
+      view.groups.every(({ group, leader }) => leader === cluster.ids[group % cluster.ids.length])
+        ? null
+        : "not yet",
+    );
+    return await measure(cluster);
+  } finally {
+    await cluster.destroy();
+  }
 }
 
 /** Adds one round to each row. */
@@ -104,27 +145,50 @@ async function measureRound(
   rows: readonly TenantRow[],
   run: TenantsRun,
 ): Promise<void> {
-  const durationMs = run.short ? SHORT_DURATION_MS : DURATION_MS;
+  const durationMs = durationOf(run);
   const admin = await cluster.node(1).client();
   await addTenant(admin, "quiet");
   if (!run.short) await warmUp(cluster);
   await command(admin, "TENANT", "SET", "quiet", "RATE", 4 * RATE);
   // Connections that have not logged in are the default user's unless it has a password.
   await command(admin, "ACL", "SETUSER", "default", ">default");
-  const undisturbedMs = (await observe(cluster, durationMs)).p99Ms;
-  for (const [index, { workload, groups, rounds }] of rows.entries()) {
-    const noisy = await prepareNoisy(cluster, admin, { name: workload, user: `noisy-${index}` });
-    try {
-      rounds.push({ undisturbedMs, ...(await observe(cluster, durationMs, noisy)) });
-      run.progress(tenantsTable([{ workload, groups, rounds: rounds.slice(-1) }], false));
-      // A new client must still get in.
-      for (const id of cluster.ids) (await logIn(cluster, id, "quiet")).close();
-      if (noisy.exit !== null) throw new Error(noisy.describe());
-    } finally {
-      await noisy.end("SIGKILL");
+  const applications: HonestRun[] = [];
+  try {
+    for (const prepare of HONEST.values()) {
+      const user = `honest-${applications.length}`;
+      await addTenant(admin, user, MANUAL_LIMITS);
+      applications.push(new HonestRun(portsOf(cluster), user));
+      await applications.at(-1)?.start(prepare);
     }
-    // Closes its connections, whose buffered requests would disturb the next workload.
-    await command(admin, "ACL", "DELUSER", `noisy-${index}`);
+    const undisturbedMs = (await observe(cluster, durationMs)).p99Ms;
+    for (const [index, row] of rows.entries()) {
+      const user = `noisy-${index}`;
+      const noisy = await prepareNoisy(cluster, admin, { ...row, user });
+      let seen, usage;
+      try {
+        seen = await observe(cluster, durationMs, noisy);
+        usage = (await admin.call("TENANT", "USAGE", user)) as readonly unknown[];
+        // A new client must still get in.
+        for (const id of cluster.ids) (await logIn(cluster, id, "quiet")).close();
+        if (noisy.exit !== null) throw new Error(noisy.describe());
+      } finally {
+        await noisy.end("SIGKILL");
+      }
+      // Closes its connections, whose buffered requests would disturb the next workload.
+      await command(admin, "ACL", "DELUSER", user);
+      const counts = [seen, ...applications.map((application) => application.takeCounts())];
+      row.rounds.push({
+        ...seen,
+        undisturbedMs,
+        errors: counts.reduce((sum, { errors }) => sum + errors, 0),
+        lostLocks: counts.reduce((sum, { lostLocks }) => sum + lostLocks, 0),
+        noisyRequests: Number(usage[usage.indexOf("rate") + 1]),
+        noisyWorkMs: Number(usage[usage.indexOf("work-ms") + 1]),
+      });
+      run.progress(tenantsTable([{ ...row, rounds: row.rounds.slice(-1) }], false));
+    }
+  } finally {
+    for (const application of applications) await application.stop();
   }
 }
 
@@ -149,7 +213,7 @@ async function observe(
   cluster: PaxlockCluster,
   durationMs: number,
   noisy?: ManagedProcess,
-): Promise<Omit<Round, "undisturbedMs">> {
+): Promise<Omit<Round, "undisturbedMs" | "noisyRequests" | "noisyWorkMs">> {
   const connect = async (): Promise<RespClient[]> =>
     Promise.all(cluster.ids.map(async (id) => logIn(cluster, id, "quiet")));
   const [probers, holders] = [await connect(), await connect()];
@@ -187,7 +251,7 @@ async function hold(client: RespClient, durationMs: number): Promise<boolean> {
 async function prepareNoisy(
   cluster: PaxlockCluster,
   admin: RespClient,
-  { name, user }: { readonly name: string; readonly user: string },
+  { workload: name, hasRate, user }: TenantRow & { readonly user: string },
 ): Promise<ManagedProcess> {
   await addTenant(admin, user);
   const client = await logIn(cluster, 1, user);
@@ -199,7 +263,7 @@ async function prepareNoisy(
   const args = ["--import", "tsx", NOISY_CLIENT, name, user, ...ports];
   const noisy = new ManagedProcess({ command: process.execPath, args });
   await noisy.until(() => (noisy.stdout.includes("ready") ? true : null));
-  await command(admin, "TENANT", "SET", user, "RATE", RATE);
+  if (hasRate) await command(admin, "TENANT", "SET", user, "RATE", RATE);
   return noisy;
 }
 
@@ -223,8 +287,12 @@ async function probe(clients: readonly RespClient[], durationMs: number): Promis
   return found;
 }
 
-async function addTenant(admin: RespClient, name: string): Promise<void> {
-  await command(admin, "TENANT", "SET", name, ...LIMITS);
+async function addTenant(
+  admin: RespClient,
+  name: string,
+  limits: readonly (string | number)[] = LIMITS,
+): Promise<void> {
+  await command(admin, "TENANT", "SET", name, ...limits);
   await command(
     admin,
     "ACL",

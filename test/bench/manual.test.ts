@@ -19,14 +19,21 @@ const report = (results: object): Report =>
   }) as Report;
 
 const memory = [{ name: "memory of an empty node", unit: "MB", value: 120.4 }];
-const counts = { errors: 1, lostLocks: 0, elections: 0, cpuMs: 0 };
+const counts = {
+  errors: 1,
+  lostLocks: 0,
+  elections: 0,
+  cpuMs: 0,
+  noisyRequests: 7,
+  noisyWorkMs: 20,
+};
 const rounds = [3, 9, 4].map((p99Ms) => ({
   p99Ms,
   undisturbedMs: 2,
   longestMs: 10 * p99Ms,
   ...counts,
 }));
-const tenants = [{ workload: "scans", groups: 8, rounds }];
+const tenants = [{ workload: "scans", groups: 8, hasRate: false, rounds }];
 const filled = (): string => withResults(PAGE, [report({ memory }), report({ tenants })]);
 
 suite("bench/manual", (test) => {
@@ -35,7 +42,10 @@ suite("bench/manual", (test) => {
       filled(),
       "| 120 MB |\n\n`npm run bench -- memory`, Paxlock 0.9.0 on Node.js 20.1.0, 2026-01-02",
     );
-    assert.match(filled(), "| scans, 8 groups | 4 ms | 2.0 times | 90 ms | 3 | 0 | 0 |");
+    assert.match(
+      filled(),
+      "| scans, 8 groups | none | 7 | 20 ms/s | 4 ms | 2.0 times | 90 ms | 3 | 0 | 0 |",
+    );
   });
 
   test("a table without new results keeps its version, and stays only if the machine is the same", () => {
