@@ -406,95 +406,19 @@ export const RESERVED_CLIENTS_MAX = 64;
 export const RESERVED_CLIENTS_PARTS = 10;
 
 /**
- * Data per extra request. Every 4 KB that a tenant sends or receives counts as one more request against its rate limit.
+ * Time for which a tenant's script is restricted after it has reached the step limit. Each such run stops all other
+ * requests of its group.
  */
-export const TENANT_REQUEST_BYTES = 4096;
+export const RESTRICTED_SCRIPT_MS = 10_000;
 
 /**
- * Longest time that a tenant stays throttled after one expensive request. One costly script must not lock a tenant out
- * for hours.
+ * Steps per call of a restricted script. A call that needs more fails with `QUOTA`, and so does one with more than 1,000
+ * commands. Scripts that release or extend a lock need about 1,000 steps.
  */
-export const TENANT_DEBT_MS_MAX = 30_000;
+export const RESTRICTED_SCRIPT_STEPS = 100_000;
 
-/** A node reads a tenant's requests at this multiple of its RATE at most, plus {@link TENANT_PACE_EXTRA}. */
-export const TENANT_PACE_FACTOR = 2;
-
-/**
- * Margin before TCP backpressure. Even rejecting a request costs CPU time, so a node reads at most 2 × `RATE` + 2,000
- * requests per second from a tenant.
- */
-export const TENANT_PACE_EXTRA = 2_000;
-
-/**
- * Steps per extra request. They cost about as much CPU time as a simple request, so they count against
- * `RATE`.
- */
-export const TENANT_REQUEST_STEPS = 1_000;
-
-/**
- * Limits one request of a tenant to the steps that its RATE allows in one group in this time, and to at most
- * {@link SCRIPT_STEPS_MAX}. The tenant can start one such request in every group before it is charged.
- */
-export const TENANT_REQUEST_MS_MAX = 2_000;
-
-/**
- * Steps per request for a rate-limited tenant. Long requests delay other tenants. The limit is 2,000 × the
- * tenant's `RATE` ÷ the number of groups, but at least 1,000,000 and at most 5,000,000. Every four bytes that a script
- * stores or returns count as one more step. A script may call one command per 100 steps.
- *
- * This is about 20 ms, or thousands of commands in a script.
- */
-export const TENANT_REQUEST_STEPS_LEAST = 1_000_000;
-
-/** Free steps per request. They are enough for any lock library, and do not count against `RATE`. */
-export const TENANT_FREE_STEPS = 2_000;
-
-/**
- * Burst of steps, per group. A tenant may exceed its rate by these few milliseconds of work. After that, its
- * scripts, transactions, scans and reads fail with `QUOTA`.
- */
-export const TENANT_BURST_STEPS = 500_000;
-
-/**
- * Steps per script while a tenant is throttled. Scripts that release or extend locks need only about 1,000.
- */
-export const TENANT_DEBTOR_STEPS = 5_000;
-
-/** Steps per lock script while a tenant is throttled. Such a script may renew many locks, or search a long queue. */
-export const TENANT_LOCK_SCRIPT_STEPS = 100_000;
-
-/** CPU time that a tenant earns on each node for each request that its RATE allows. */
-export const TENANT_REQUEST_CPU_MS = 0.1;
-
-/**
- * CPU time per second that a tenant may cause on each node. Further work delays its commands. A `RATE` above 500 raises
- * the limit in proportion.
- */
-export const TENANT_CPU_MS_LEAST = 50;
-
-/** CPU time of an ordinary request. RATE already limits such requests, so only the excess is charged. */
-export const TENANT_FREE_CPU_MS = 0.25;
-
-/** Longest delay for CPU time that a tenant has already used. Measurements can be wrong, so their effect must end soon. */
-export const TENANT_CPU_DEBT_MS_MAX = 2_000;
-
-/**
- * Delay of a tenant's pipeline on a connection that uses locks. The delayed commands then fail with `QUOTA`, because a
- * renewal may be queued after them.
- */
-export const TENANT_LOCK_DELAY_MS_MAX = 500;
-
-/** Time for which a node serves one tenant's subscribers before it returns to the event loop. It is about one fsync. */
-export const TENANT_SLICE_MS = 1;
-
-/** Scripts and transactions that a tenant may start on a node before the cost of the first ones is known. */
-export const TENANT_WINDOW_START = 1;
-
-/**
- * A request with more steps than {@link TENANT_BURST_STEPS} throttles its tenant as if RATE were at most this value.
- * Such requests then take less than one percent of the time, and stay out of the other tenants' p99.
- */
-export const TENANT_LONG_RATE_MAX = 500;
+/** Restricted scripts of a tenant, per group. At the limit, all its scripts and transactions are restricted. */
+export const RESTRICTED_SCRIPTS_MAX = 3;
 
 /**
  * Scripts from a tenant's `SCRIPT LOAD`. At the limit, the oldest script is evicted, because tenants cannot run `SCRIPT
@@ -1156,7 +1080,7 @@ export const TRANSACTION_REPLY_BYTES_MAX = 8 * 1024 * 1024;
 /**
  * Steps of a script or transaction, including the work of its commands. Other requests wait meanwhile. Here, a step of the
  * interpreter counts as 4, a small read as about 300, a small write as 500 to 900, and a returned element as 32.
- * Compilation, copied bytes and searched elements count too. A tenant with a low `RATE` gets about two thirds.
+ * Compilation, copied bytes and searched elements count too.
  */
 export const OPERATION_STEPS_MAX = 20_000_000;
 
@@ -1358,7 +1282,7 @@ export const HISTORY_TEXT_BYTES_MAX = 1024;
 /** Bytes of a string that a history sink stores. Even fully escaped, they fit in a PostgreSQL index entry of 2,704 bytes. */
 export const HISTORY_STORED_BYTES_MAX = 512;
 
-/** History events of one command that count as ordinary use. More are charged to a tenant, and may be omitted. */
+/** History events of one command that count as ordinary use. More may be omitted. */
 export const HISTORY_FREE_EVENTS = 64;
 
 /** Bytes by which a log entry may overfill the history outbox, which drops old events only when the entry ends. */

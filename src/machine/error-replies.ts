@@ -5,11 +5,12 @@ import {
   LIST_ELEMENTS_MAX,
   LIST_SCANNED_MAX,
   NODE_ID_MAX,
+  OPERATION_STEPS_MAX,
   RECEIPT_STAMP_AHEAD_MS_MAX,
+  RESTRICTED_SCRIPT_STEPS,
   SCRIPT_MESSAGES_BYTES_MAX,
   SCRIPT_REPLACED_BYTES_MAX,
   TRANSACTION_REPLY_BYTES_MAX,
-  OPERATION_STEPS_MAX,
 } from "../base/limits.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import { errorReply, limitReply } from "../base/reply.ts";
@@ -88,6 +89,12 @@ export function withLongestLease({ text }: ErrorReply): ErrorReply {
 export function tenantInDebt({ name, rate }: Bound<"rate">, retryMs: number): ErrorReply {
   return errorReply(
     `QUOTA tenant ${name} has used up its limit RATE of ${rate} with long scripts or large requests; come back in ${retryMs} ms`,
+  );
+}
+
+export function scriptRestricted(tenant: string, retryMs: number): ErrorReply {
+  return errorReply(
+    `QUOTA tenant ${tenant} has recently run into the step limit, so this call was stopped after ${RESTRICTED_SCRIPT_STEPS} steps and has no effect; come back in ${retryMs} ms`,
   );
 }
 

@@ -228,6 +228,8 @@ export const FEATURES = {
   examinedBytes: 14,
   /** An entry expires few large collections, and publishes a limited number of events about their deleted holders. */
   bulkEndings: 14,
+  /** A tenant pays only for scripts that reach the step limit, see `tenant-work.ts`. RATE no longer counts steps. */
+  restrictedScripts: 14,
 } as const;
 
 /** The highest feature level that this build supports. */

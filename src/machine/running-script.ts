@@ -18,6 +18,7 @@ import { valueOf } from "./keyspace/string-operations.ts";
 import { FEATURES } from "./feature-level.ts";
 import type { Keyspace } from "./keyspace/keyspace.ts";
 import { COPIED_STEP_BYTES, SCANNED_STEPS, type CompileCost } from "./keyspace/work-counter.ts";
+import { isAffordableInDebt } from "./legacy/step-debt.ts";
 import { withPreviousVersion } from "./locks/lock-view.ts";
 import { nameIn, tenantOf } from "./namespace.ts";
 import type { EvalOperation, Operation } from "./operation.ts";
@@ -27,7 +28,6 @@ import type { MessageBudget } from "./message-budget.ts";
 import { closedError } from "./restore/closed-error.ts";
 import { EVERY_SLOT } from "./results.ts";
 import type { DirectCommands, ScriptHost } from "./script/port.ts";
-import { isAffordableInDebt } from "./tenant-work.ts";
 
 export class RunningScript implements ScriptHost, DirectCommands {
   readonly #keyspace: Keyspace;

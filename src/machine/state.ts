@@ -79,7 +79,7 @@ export interface MachineMeta {
   readonly scriptsFlushedBelow: number;
   /** The memory limit that the last entry set. 0 below the feature `keptStateBytesMax`. */
   readonly stateBytesMax: number;
-  /** The tenants' rate-limit debts (see `tenant-work.ts`), by ascending database. Absent if there are none. */
+  /** The tenants' restricted scripts and older debts, see `tenant-work.ts`. Absent if there are none. */
   readonly tenantDebts?: readonly TenantDebt[];
   /** See `fingerprint.ts`. Absent below the feature `replicaChecks`. */
   readonly fingerprint?: number;
@@ -104,7 +104,7 @@ export interface Checkpoint {
   readonly removed: readonly number[];
 }
 
-/** The script steps that a tenant had used beyond its RATE at a point of group time. */
+/** The steps that a tenant had used beyond its RATE at a point of group time. Negative `steps` identify a restricted script. */
 export interface TenantDebt {
   readonly db: number;
   readonly steps: number;

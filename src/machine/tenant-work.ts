@@ -1,85 +1,56 @@
 /**
- * Charges the work of a tenant's scripts and scans against its RATE.
+ * Keeps a tenant's runaway script from running to the step limit again and again.
  *
- * The cost of such an operation is known only after it has run, and by then the tenant may have sent many
- * more through other nodes. The group therefore keeps the account. An expensive operation puts the tenant in
- * debt, and further expensive operations are rejected until the debt is repaid at RATE. Short scripts still
- * run, because lock libraries need them to release and extend locks.
+ * A node learns a script's cost only after it has run, and by then the log may hold many more calls. A script that has
+ * reached the step limit is therefore *restricted* for some time: its calls get few steps, and fail with QUOTA if they need
+ * more. The tenant's other scripts are not affected. All its transactions count as one script.
  *
- * Work is measured in script steps, not time, so that all replicas agree. Changing the prices needs a new
- * feature level.
+ * Changing these rules needs a feature level. Older logs follow `legacy/step-debt.ts`.
  */
-import type { Millis } from "../base/ids.ts";
 import {
-  HISTORY_FREE_EVENTS,
-  REPLY_BYTES_MAX,
-  SCRIPT_STEPS_MAX,
-  TENANT_BURST_STEPS,
-  TENANT_DEBT_MS_MAX,
-  TENANT_DEBTOR_STEPS,
-  TENANT_FREE_STEPS,
-  TENANT_LOCK_SCRIPT_STEPS,
-  TENANT_LONG_RATE_MAX,
-  TENANT_REQUEST_MS_MAX,
-  TENANT_REQUEST_STEPS,
-  TENANT_REQUEST_STEPS_LEAST,
+  RESTRICTED_SCRIPT_MS,
+  RESTRICTED_SCRIPT_STEPS,
+  RESTRICTED_SCRIPTS_MAX,
 } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
-import { isLimitError } from "../base/reply.ts";
+import { isError } from "../base/reply.ts";
 import type { Digest } from "./digest.ts";
-import { tenantInDebt, TOO_MUCH_WORK } from "./error-replies.ts";
+import { scriptRestricted } from "./error-replies.ts";
 import { FEATURES } from "./feature-level.ts";
-import { sizeOf } from "./keyspace/item.ts";
 import type { Keyspace } from "./keyspace/keyspace.ts";
-import type { TenantBounds } from "./keyspace/tenant-bounds.ts";
-import { SCANNED_STEPS, stepsOfBytes } from "./keyspace/work-counter.ts";
-import { isLockScript } from "./locks/libraries/lock-scripts.ts";
+import { StepDebt } from "./legacy/step-debt.ts";
 import { isTenantDatabase } from "./namespace.ts";
 import type { Operation } from "./operation.ts";
 import { isCostly } from "./operations/table.ts";
-import { replyBytes } from "./reply-content.ts";
 import type { ScriptCache } from "./script-cache.ts";
 import type { TenantDebt } from "./state.ts";
 
-/** Commands whose work depends on a number among their arguments, and not on the size of their keys. */
-const COSTLY_BY_NUMBER: ReadonlySet<string> = new Set([
-  "setrange",
-  "hrandfield",
-  "srandmember",
-  "zrandmember",
-]);
+/** The hexadecimal digits of a SHA-1 that identify a restricted script. They fit in a number. */
+const TAG_DIGITS = 12;
 
-/** Rejected scripts keep their tenant throttled for at most this long, so that it recovers soon after it stops retrying. */
-const RETRY_DEBT_MS: Millis = 10_000;
-
-/** The steps of a rejected script count this many times, because they omit the work to start it and to roll it back. */
-const RETRY_FACTOR = 4;
+const TRANSACTIONS_TAG = -1;
 
 export class TenantWork {
   readonly #keyspace: Keyspace;
-  readonly #scripts: Pick<ScriptCache, "body">;
-  /** The tenants' rate-limit debts caused by writes, by database. They are replicated. */
-  readonly #writeDebts = new Map<number, TenantDebt>();
-  /** The tenants' rate-limit debts caused by reads. Only the leader runs reads, so these debts are not replicated. */
-  readonly #readDebts = new Map<number, TenantDebt>();
-  /**
-   * The reads that have been charged. A read may run again before it is answered, and its own charge must not get it
-   * rejected.
-   */
-  readonly #paidReads = new WeakSet<Operation>();
+  readonly #legacy: StepDebt;
+  /** The restrictions, oldest first. `steps` is the script's tag, which is negative. */
+  #ofWrites: readonly TenantDebt[] = [];
+  /** Only the leader runs reads, so their restrictions are not replicated. */
+  #ofReads: readonly TenantDebt[] = [];
 
   constructor(keyspace: Keyspace, scripts: Pick<ScriptCache, "body">) {
     this.#keyspace = keyspace;
-    this.#scripts = scripts;
+    this.#legacy = new StepDebt(keyspace, scripts);
   }
 
-  /** The replicated rate-limit debts of the tenants, by ascending database. */
+  /** The replicated state: the debts of older feature levels by ascending database, and then the restrictions. */
   get debts(): readonly TenantDebt[] {
-    return [...this.#writeDebts.values()].sort((one, other) => one.db - other.db);
+    return [...this.#legacy.debts, ...this.#ofWrites];
   }
 
   restore(debts: readonly TenantDebt[]): void {
-    for (const debt of debts) this.#writeDebts.set(debt.db, debt);
+    this.#legacy.restore(debts.filter(({ steps }) => steps >= 0));
+    this.#ofWrites = debts.filter(({ steps }) => steps < 0);
   }
 
   digest(digest: Digest): void {
@@ -89,76 +60,45 @@ export class TenantWork {
   }
 
   /**
-   * Runs an operation with `execute` and charges the tenant with database `db`, or rejects it. `sent` is the operation
-   * as it came to the group, which may be a wrapper.
+   * Runs an operation of the tenant with database `db` with `execute`. `sent` is the operation as it came to the group,
+   * which may be a wrapper.
    */
   run(
     db: number,
-    { operation, sent }: { readonly operation: Operation; readonly sent: Operation },
+    request: { readonly operation: Operation; readonly sent: Operation },
     execute: () => Reply,
   ): Reply {
-    const keyspace = this.#keyspace;
-    const bounds = keyspace.limits.ofTenant(db);
-    if (bounds === null || bounds.rate === Infinity || keyspace.level < FEATURES.tenantWork) {
-      return execute();
+    const { level, reading, nowMs, work, limits } = this.#keyspace;
+    if (level < FEATURES.restrictedScripts) return this.#legacy.run(db, request, execute);
+    const { operation } = request;
+    if (operation.kind !== "eval" && operation.kind !== "transaction") return execute();
+    const all = reading ? this.#ofReads : this.#ofWrites;
+    const leftMs =
+      all.length === 0 ? 0 : restrictedMs(all, { db, steps: tagOf(operation), atMs: nowMs });
+    if (leftMs > 0) {
+      work.begin(RESTRICTED_SCRIPT_STEPS, false);
+      const reply = execute();
+      const { isCutShort } = work;
+      const needsMore = work.end() >= RESTRICTED_SCRIPT_STEPS || isCutShort;
+      return needsMore && isError(reply)
+        ? scriptRestricted(limits.ofTenant(db)?.name ?? "", leftMs)
+        : reply;
     }
-    const { reading, nowMs, work } = keyspace;
-    const debts = reading ? this.#readDebts : this.#writeDebts;
-    const owed = owedAt(nowMs, debts.get(db), bounds);
-    const isPaid = reading && this.#paidReads.has(sent);
-    const isInDebt = owed > TENANT_BURST_STEPS && !isPaid;
-    if (isInDebt && (reading || !mayRunInDebt(operation, keyspace.level)))
-      return debtError(owed, bounds);
-    const bytesBefore = keyspace.database(db).bytes;
-    const eventsBefore = keyspace.history.selected;
-    keyspace.scanned = 0;
-    const stepsMax = isInDebt ? this.#debtorStepsMax(operation) : requestStepsMax(bounds);
-    work.begin(stepsMax, isInDebt);
+    work.hasRunOut = false;
     const reply = execute();
-    const isCutShort = work.isCutShort;
-    const written = Math.max(0, keyspace.database(db).bytes - bytesBefore);
-    // The client's node charges for the size of a listing.
-    const returned = operation.kind === "lock-list" ? 0 : replyBytes(reply, REPLY_BYTES_MAX);
-    // A history event costs as much as the simple request that could have caused it.
-    const events = Math.max(0, keyspace.history.selected - eventsBefore - HISTORY_FREE_EVENTS);
-    const steps =
-      work.end() +
-      TENANT_REQUEST_STEPS * events +
-      SCANNED_STEPS * keyspace.scanned +
-      stepsOfBytes(written + returned);
-    if (isInDebt && isLimitError(reply) && (isCutShort || steps >= stepsMax)) {
-      if (keyspace.level < FEATURES.tenantShares) return debtError(owed, bounds);
-      const total = Math.max(owed, Math.min(owed + RETRY_FACTOR * steps, retryDebt(bounds)));
-      if (total > owed) debts.set(db, { db, steps: total, atMs: nowMs });
-      return debtError(total, bounds);
-    }
-    if (steps > TENANT_FREE_STEPS && !isPaid) {
-      const most = TENANT_BURST_STEPS + Math.floor(TENANT_DEBT_MS_MAX * stepsPerMs(bounds));
-      const isRunaway =
-        keyspace.level >= FEATURES.tenantShares && (isCutShort || steps >= stepsMax);
-      const least =
-        isRunaway && !isInDebt && wasThrottled(nowMs, debts.get(db)) ? retryDebt(bounds) : 0;
-      const total = Math.max(owed + priceOf(steps, bounds), least);
-      debts.set(db, { db, steps: Math.min(total, most), atMs: nowMs });
-      if (reading) this.#paidReads.add(sent);
-    }
-    // An oversized read can still be rejected: it has no effect, and most of its cost is in encoding and sending the
-    // reply.
-    const isTooLarge = stepsOfBytes(returned) > stepsMax;
-    return reading && (isCutShort || isTooLarge) ? TOO_MUCH_WORK : reply;
+    if (isError(reply) && work.hasRunOut)
+      this.#restrict({ db, steps: tagOf(operation), atMs: nowMs });
+    return reply;
   }
 
-  #debtorStepsMax(operation: Operation): number {
-    if (operation.kind !== "eval" || this.#keyspace.level < FEATURES.tenantShares)
-      return TENANT_DEBTOR_STEPS;
-    const body = this.#scripts.body(operation.sha) ?? operation.body ?? "";
-    return isLockScript(body) ? TENANT_LOCK_SCRIPT_STEPS : TENANT_DEBTOR_STEPS;
+  #restrict(added: TenantDebt): void {
+    const isCurrent = ({ atMs }: TenantDebt): boolean => added.atMs - atMs < RESTRICTED_SCRIPT_MS;
+    if (this.#keyspace.reading) this.#ofReads = [...this.#ofReads.filter(isCurrent), added];
+    else this.#ofWrites = [...this.#ofWrites.filter(isCurrent), added];
   }
 }
 
-/**
- * Returns the database of the tenant to charge, or null if the operation is cheap or has no tenant.
- */
+/** Returns the database of the tenant to charge, or null if the operation is cheap or has no tenant. */
 export function payerOf(operation: Operation): number | null {
   if (operation.kind === "transaction") {
     for (const part of operation.operations) {
@@ -170,75 +110,14 @@ export function payerOf(operation: Operation): number | null {
   return db !== null && isTenantDatabase(db) && isCostly(operation) ? db : null;
 }
 
-/** The commands that renew or release a hash field, at a cost that depends only on their arguments. */
-const FIELD_LOCK_COMMAND = /^h(?:p?expire(?:at)?|setex|del)$/i;
-
-/** The length of `HSETEX key FXX PX ms FIELDS 1 field value`. */
-const FIELD_LOCK_ARGUMENTS_MAX = 9;
-
-function mayRunInDebt(operation: Operation, level: number): boolean {
-  if (operation.kind !== "command") return operation.kind === "eval";
-  const { args } = operation;
-  if (level < FEATURES.fieldExpiry || args.length > FIELD_LOCK_ARGUMENTS_MAX) return false;
-  const bytes = args.reduce((sum, { length }) => sum + length, 0);
-  return stepsOfBytes(bytes) <= TENANT_FREE_STEPS && FIELD_LOCK_COMMAND.test(args[0] ?? "");
+function tagOf(operation: Operation): number {
+  if (operation.kind !== "eval") return TRANSACTIONS_TAG;
+  return TRANSACTIONS_TAG - 1 - (Number.parseInt(operation.sha.slice(0, TAG_DIGITS), 16) || 0);
 }
 
-/** True if a command of a script is known to be cheap before it runs: it names keys, and their values are small. */
-export function isAffordableInDebt(
-  keyspace: Keyspace,
-  db: number,
-  { operation, keys }: { readonly operation: Operation; readonly keys: readonly string[] },
-): boolean {
-  const name = operation.kind === "command" ? (operation.args[0] ?? "") : "";
-  if (keys.length === 0 || COSTLY_BY_NUMBER.has(name.toLowerCase())) return false;
-  let bytes = 0;
-  for (const key of keys) {
-    const item = keyspace.database(db).get(key);
-    if (item !== undefined) bytes += sizeOf(item);
-  }
-  return stepsOfBytes(bytes) <= (keyspace.work.stepsMax ?? Infinity);
-}
-
-/** The debt of a tenant that keeps sending requests that exceed their step limit. Each of them delays other tenants. */
-function retryDebt(bounds: TenantBounds): number {
-  return TENANT_BURST_STEPS + Math.floor(RETRY_DEBT_MS * stepsPerMs(bounds));
-}
-
-/** True if the tenant's last charge was recent and has throttled it. */
-function wasThrottled(nowMs: Millis, debt: TenantDebt | undefined): boolean {
-  return (
-    debt !== undefined && debt.steps > TENANT_BURST_STEPS && nowMs - debt.atMs < 2 * RETRY_DEBT_MS
-  );
-}
-
-function debtError(owed: number, bounds: TenantBounds): Reply {
-  const retryMs = Math.ceil((owed - TENANT_BURST_STEPS) / stepsPerMs(bounds));
-  return tenantInDebt(bounds, Math.min(retryMs, TENANT_DEBT_MS_MAX));
-}
-
-/** Returns how fast a tenant's rate-limit debt shrinks in this group, which has its share of the RATE. */
-function stepsPerMs({ rate, groups }: TenantBounds): number {
-  return (rate * TENANT_REQUEST_STEPS) / groups / 1000;
-}
-
-function requestStepsMax(bounds: TenantBounds): number {
-  const earned = Math.floor(TENANT_REQUEST_MS_MAX * stepsPerMs(bounds));
-  return Math.min(SCRIPT_STEPS_MAX, Math.max(TENANT_REQUEST_STEPS_LEAST, earned));
-}
-
-function owedAt(nowMs: Millis, debt: TenantDebt | undefined, bounds: TenantBounds): number {
-  if (debt === undefined) return 0;
-  const elapsedMs = Math.max(0, nowMs - debt.atMs);
-  if (elapsedMs >= TENANT_DEBT_MS_MAX + TENANT_BURST_STEPS / stepsPerMs(bounds)) return 0;
-  return Math.max(0, debt.steps - Math.floor(elapsedMs * stepsPerMs(bounds)));
-}
-
-/**
- * Returns the steps to charge. An operation that is long enough for other tenants to notice does not get cheaper with a
- * high RATE.
- */
-function priceOf(steps: number, { rate }: TenantBounds): number {
-  const factor = steps > TENANT_BURST_STEPS ? Math.max(1, rate / TENANT_LONG_RATE_MAX) : 1;
-  return Math.floor((steps - TENANT_FREE_STEPS) * factor);
+/** Returns how long a script stays restricted. A tenant with too many runaway scripts has all its scripts restricted. */
+function restrictedMs(all: readonly TenantDebt[], { db, steps, atMs: nowMs }: TenantDebt): number {
+  const own = all.filter((one) => one.db === db && nowMs - one.atMs < RESTRICTED_SCRIPT_MS);
+  const found = own.find((one) => one.steps === steps) ?? own.at(-RESTRICTED_SCRIPTS_MAX);
+  return found === undefined ? 0 : found.atMs + RESTRICTED_SCRIPT_MS - nowMs;
 }

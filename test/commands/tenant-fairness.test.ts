@@ -3,13 +3,12 @@
 import * as assert from "uvu/assert";
 import {
   LOADED_SCRIPTS_MAX,
-  TENANT_DEBT_MS_MAX,
   TENANT_EVALUATED_SCRIPTS_MAX,
   TENANT_LOADED_SCRIPTS_MAX,
 } from "../../src/base/limits.ts";
 import { sha1Hex } from "../../src/base/sha1.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
-import { isLockScript } from "../../src/machine/locks/libraries/lock-scripts.ts";
+import { isLockScript } from "../../src/machine/legacy/step-debt.ts";
 import { MessageBudget } from "../../src/machine/message-budget.ts";
 import { clientScripts } from "../script/client-scripts.ts";
 import { suite } from "../support/suite.ts";
@@ -70,15 +69,17 @@ suite("commands/tenant script cache", (test) => {
   });
 });
 
-suite("commands/tenant work", (test) => {
+suite("commands/tenant step debt of older feature levels", (test) => {
+  const OLD = { level: FEATURES.restrictedScripts - 1 };
+
   test("after an endless script, a tenant's longer scripts are rejected until RATE has paid for it", () => {
-    let cluster = new Cluster();
+    let cluster = new Cluster(OLD);
     const [loud, quiet] = [cluster.tenant("loud", "RATE 500"), cluster.tenant("quiet", "RATE 500")];
     assert.match(
       cluster.text(ENDLESS, loud),
       "exceeded its 1000000 steps at the RATE of its tenant",
     );
-    cluster = cluster.restarted();
+    cluster = cluster.restarted(OLD);
     const waitMs = retryMs(cluster.text("APPEND text x", loud));
     assert.is(waitMs, 997);
     assert.is(cluster.run(MEDIUM, quiet), 1);
@@ -90,7 +91,7 @@ suite("commands/tenant work", (test) => {
   });
 
   test("a tenant that has overdrawn its RATE can still run the scripts of all lock libraries", () => {
-    const cluster = new Cluster();
+    const cluster = new Cluster(OLD);
     const [loud, free] = [cluster.tenant("loud", "RATE 1"), cluster.tenant("free")];
     cluster.run(ENDLESS, loud);
     for (const { client, body } of clientScripts) {
@@ -107,7 +108,7 @@ suite("commands/tenant work", (test) => {
   });
 
   test("a script of a tenant that has overdrawn its RATE is rolled back before any expensive command", () => {
-    const cluster = new Cluster();
+    const cluster = new Cluster(OLD);
     const loud = cluster.tenant("loud", "RATE 500");
     cluster.run(["SET", "large", MEGABYTE], loud);
     cluster.run("SADD small member", loud);
@@ -126,7 +127,7 @@ suite("commands/tenant work", (test) => {
   });
 
   test("a second endless script throttles its tenant for ten seconds, unless the first was long ago", () => {
-    const cluster = new Cluster();
+    const cluster = new Cluster(OLD);
     const loud = cluster.tenant("loud", "RATE 500");
     const waitsMs = [0, 3_000, 20_000].map((pauseMs) => {
       cluster.pass(pauseMs).run(ENDLESS, loud);
@@ -147,7 +148,7 @@ suite("commands/tenant work", (test) => {
   });
 
   test("a throttled tenant can renew 100 locks with one script, and release a lock with a long queue", () => {
-    const cluster = new Cluster();
+    const cluster = new Cluster(OLD);
     const loud = cluster.tenant("loud", "RATE 1");
     cluster.run("TENANT SET loud RATE 0");
     const keys = Array.from({ length: 100 }, (_, n) => `lock:${n}`);
@@ -192,7 +193,7 @@ suite("commands/tenant work", (test) => {
 
   test("a high RATE does not make long scripts cheaper, and a low one does not block for hours", () => {
     const waitsMs = [1_000_000, 1].map((rate) => {
-      const cluster = new Cluster();
+      const cluster = new Cluster(OLD);
       const loud = cluster.tenant("loud", `RATE ${rate}`);
       cluster.run(ENDLESS, loud);
       const waitMs = retryMs(cluster.text(MEDIUM, loud));
@@ -200,11 +201,11 @@ suite("commands/tenant work", (test) => {
       assert.is(cluster.run(MEDIUM, loud), 1, "removing the limit ends the wait");
       return Math.round(waitMs / 1000) * 1000;
     });
-    assert.equal(waitsMs, [10_000, TENANT_DEBT_MS_MAX]);
+    assert.equal(waitsMs, [10_000, 30_000]);
   });
 
   test("the scripts of lock libraries count no extra work against RATE", () => {
-    const cluster = new Cluster();
+    const cluster = new Cluster(OLD);
     const loud = cluster.tenant("loud", "RATE 1");
     const script = `if redis.call('exists', KEYS[1]) == 0 or redis.call('hexists', KEYS[1], ARGV[2]) == 1 then
       redis.call('hincrby', KEYS[1], ARGV[2], 1) redis.call('pexpire', KEYS[1], ARGV[1]) return nil end
@@ -214,7 +215,7 @@ suite("commands/tenant work", (test) => {
   });
 
   test("bytes written or returned count against a tenant's RATE, and charges for reads are not replicated", () => {
-    const cluster = new Cluster();
+    const cluster = new Cluster(OLD);
     const loud = cluster.tenant("loud", "RATE 500");
     cluster.run(["SET", "large", MEGABYTE], loud);
     const digest = cluster.machine.digest();
@@ -237,7 +238,7 @@ suite("commands/tenant work", (test) => {
       [["MGET", ...Array.from({ length: 5 }, () => "large")]],
     ];
     for (const commands of requests) {
-      const cluster = new Cluster();
+      const cluster = new Cluster(OLD);
       const loud = cluster.tenant("loud", "RATE 500");
       cluster.run(["MSET", "large", MEGABYTE, "a".repeat(60_000), "me"], loud);
       const replies = commands.map((command) => cluster.text(command, loud));
@@ -247,7 +248,7 @@ suite("commands/tenant work", (test) => {
   });
 
   test("the commands of a lock script can throttle its tenant, and are then limited", () => {
-    const cluster = new Cluster();
+    const cluster = new Cluster(OLD);
     const loud = cluster.tenant("loud", "RATE 500");
     const script = [
       "EVAL",
@@ -261,7 +262,7 @@ suite("commands/tenant work", (test) => {
 
   test("a tenant's script may call one command per 100 steps of its limit", () => {
     const replies = [10_000, 10_001].map((count) => {
-      const cluster = new Cluster();
+      const cluster = new Cluster(OLD);
       return cluster.text(
         ["EVAL", `for n = 1, ${count} do redis.call('ping') end return 'done'`, "0"],
         cluster.tenant("loud", "RATE 500"),
@@ -271,7 +272,7 @@ suite("commands/tenant work", (test) => {
   });
 
   test("the memory that a script allocates counts against its tenant's limit", () => {
-    const cluster = new Cluster();
+    const cluster = new Cluster(OLD);
     const [loud, free] = [cluster.tenant("loud", "RATE 500"), cluster.tenant("free")];
     const script = [
       "EVAL",

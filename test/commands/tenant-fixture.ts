@@ -44,13 +44,13 @@ export class Cluster extends Rig {
     });
   }
 
-  /** Returns a node at the current feature level that is restored from an encoded checkpoint of this node. */
-  restarted(): Cluster {
+  /** Returns a node at the current feature level, or that of `options`, that is restored from an encoded checkpoint of this node. */
+  restarted(options: { readonly level?: number } = {}): Cluster {
     const { meta } = this.#disk.write(this.machine);
     const bytes = encodeGroupMeta({ machine: meta, members: [] });
     this.#disk.meta = decodeGroupMeta(bytes)?.machine ?? null;
     const machine = this.#disk.restore({ commands: machineCommands, scripts: engine });
-    const again = Object.assign(new Cluster(), { machine, nowMs: this.nowMs });
+    const again = Object.assign(new Cluster(options), { machine, nowMs: this.nowMs });
     again.#disk = this.#disk;
     return again;
   }

@@ -100,15 +100,7 @@ suite(
               ["PEXPIRE", key, 600_000],
             ]);
             const members = Array.from({ length: 2_999 }, (_, at) => [0, `m${at}`]).flat();
-            await admin.call("TENANT", "SET", "shop", "RATE", 200);
-            // The node's own rate limit charges for the size of a request. Only the group charges for its events.
-            const admitted = (...command: (string | number)[]): Promise<string> =>
-              until("the node admits the command", async () => {
-                const reply = JSON.stringify(await tenant.call(...command));
-                return reply.includes("sends more than") ? null : reply;
-              });
-            assert.is(await admitted("ZADD", key, ...members), "2999");
-            assert.match(await admitted("ZADD", "other", 0, "m"), "QUOTA");
+            assert.is(await tenant.call("ZADD", key, ...members), 2_999);
             mkdirSync(join(scratch, "later"));
             await untilInfo(admin, DRAINED);
 

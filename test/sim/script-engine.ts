@@ -2,9 +2,10 @@
  * Runs scripts without Lua. It supports the common lock scripts, which also run natively in production, and
  * the simulator's own scripts, such as {@link PUT} and {@link CALL}. It rejects any other script.
  */
+import { SCRIPT_STEPS_MAX } from "../../src/base/limits.ts";
 import { errorReply, isError, OK } from "../../src/base/reply.ts";
 import { sha1Hex } from "../../src/base/sha1.ts";
-import { MOVED } from "../../src/machine/error-replies.ts";
+import { MOVED, scriptPastBound } from "../../src/machine/error-replies.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
 import { LEAVE_TO_LUA, NativeCall } from "../../src/machine/script/native-programs.ts";
 import type { NativeScript } from "../../src/machine/script/native-scripts.ts";
@@ -56,8 +57,11 @@ function take(
   const taken = host.call(["hset", key, "me", "1"]);
   if (isError(taken)) return { kind: "done", reply: taken };
   host.call(["pexpire", key, leaseMs]);
-  host.spent?.(Number(steps));
-  return { kind: "done", reply: null };
+  const stepsMax = host.tenantStepsMax ?? SCRIPT_STEPS_MAX;
+  host.spent?.(Math.min(Number(steps), stepsMax));
+  return Number(steps) > stepsMax
+    ? { kind: "aborted", reply: scriptPastBound(TAKE_SHA, "its steps") }
+    : { kind: "done", reply: null };
 }
 
 const known = new Map<string, NativeScript | null>();

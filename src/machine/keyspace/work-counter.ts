@@ -2,12 +2,7 @@
  * Counts the steps of the running operation: those that its tenant pays for (`machine/tenant-work.ts`), and the total of
  * a script or transaction. The counter is not stored.
  */
-import {
-  OPERATION_STEPS_MAX,
-  SCRIPT_IMAGES_BYTES_MAX,
-  TENANT_REQUEST_BYTES,
-  TENANT_REQUEST_STEPS,
-} from "../../base/limits.ts";
+import { OPERATION_STEPS_MAX, SCRIPT_IMAGES_BYTES_MAX } from "../../base/limits.ts";
 import { REMOVALS_MAX } from "./deleted-entries.ts";
 import type { MatchBudget } from "./glob.ts";
 
@@ -15,7 +10,7 @@ import type { MatchBudget } from "./glob.ts";
 export const SCANNED_STEPS = 32;
 
 /** The number of copied bytes that count as one step. */
-export const STEP_BYTES = Math.floor(TENANT_REQUEST_BYTES / TENANT_REQUEST_STEPS);
+export const STEP_BYTES = 4;
 
 /** The number of copied bytes that count as one step of the total. */
 export const COPIED_STEP_BYTES = 32;
@@ -59,6 +54,8 @@ export class WorkCounter implements MatchBudget {
   isOverTotal = false;
   /** The total of the last script or transaction, up to its limit. */
   lastTotal = 0;
+  /** Set when a script or transaction ends that has used up its total. */
+  hasRunOut = false;
   /** The steps that remain of the total. Infinity outside scripts and transactions. */
   #totalLeft = Infinity;
   #steps = 0;
@@ -126,7 +123,10 @@ export class WorkCounter implements MatchBudget {
   }
 
   limitTotal(stepsMax: number): void {
-    if (this.#hasFuel) this.lastTotal = this.#totalMax - Math.max(0, this.#totalLeft);
+    if (this.#hasFuel) {
+      this.lastTotal = this.#totalMax - Math.max(0, this.#totalLeft);
+      this.hasRunOut = this.#totalLeft <= 0;
+    }
     if (this.#hasFuel && this.#stepsMax !== Infinity) {
       // The tenant also pays for the commands of the operation that has just ended. Only a runaway reaches the limit.
       const used = Math.floor((this.#totalMax - this.#totalLeft) / INTERPRETER_STEPS);

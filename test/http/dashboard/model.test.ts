@@ -197,7 +197,8 @@ suite("http/dashboard model", (test) => {
   });
 
   test("problems are sorted by severity, and usage without a limit is not a problem", () => {
-    const usage = { name: "t", rate: 1e6, locks: 85, waiters: 10, bytes: 80 };
+    const load = { workMs: 0, queued: 0, waitedMs: 0 };
+    const usage = { name: "t", rate: 1e6, locks: 85, waiters: 10, bytes: 80, ...load };
     const limits = { name: "t", rate: 0, locks: 100, waiters: 10, bytes: 100, lease: 0 };
     const sink = { name: "pg", pending: 5, lagMs: 180_000, dropped: 7, exported: 0, error: "" };
     const history = { isOn: true, problem: "", bytes: 0, sinks: [sink] };

@@ -173,8 +173,8 @@ suite("machine/locks/field-leases", (test) => {
     assert.equal(node.run("HPTTL h FIELDS 2 f g", session), [1000, -2]);
   });
 
-  test("a throttled tenant can renew and release a field", () => {
-    const node = new Cluster();
+  test("in an older log, a throttled tenant can renew and release a field", () => {
+    const node = new Cluster({ level: FEATURES.restrictedScripts - 1 });
     const session = node.tenant("t", "RATE 1000");
     node.run("HSETEX h EX 1 FIELDS 1 f 1", session);
     for (let run = 0; run < 100 && !isError(node.run("HSET other f 1", session)); run += 1) {

@@ -5,7 +5,11 @@
  *
  * Its debts and its part of the script cache also give the comparison of replicas something to compare.
  */
-import { FIRST_TENANT_DATABASE as db } from "../../../src/base/limits.ts";
+import {
+  FIRST_TENANT_DATABASE as db,
+  RESTRICTED_SCRIPT_STEPS,
+  SCRIPT_STEPS_MAX,
+} from "../../../src/base/limits.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { isError } from "../../../src/base/reply.ts";
@@ -20,11 +24,14 @@ import { TAKE, TAKE_SHA } from "../script-engine.ts";
 
 const NAME = "a rejected request leaves no lock without a lease";
 
+const SHORT_NAME = "a short script or transaction is never refused for its cost";
+
 const TENANT_KEYS = ["team:0", "team:1", "team:2"] as const;
 
 const LEASE_MS = 200;
 const RATE = 2_000;
 const THINK_MS_MOST = 80;
+const STEPS_MOST = [RESTRICTED_SCRIPT_STEPS, 1_000_000, 2 * SCRIPT_STEPS_MAX] as const;
 
 /** The value is not a number, which the checker of acknowledged writes would mistake for the id of an increment. */
 function hashSet(key: string): Operation {
@@ -70,10 +77,14 @@ export class TenantClient {
 
   #act(): void {
     const key = this.#random.pick(TENANT_KEYS);
-    this.#send({ kind: "operation", operation: this.#drawTake(key) }, (taken) => {
+    const operation = this.#drawTake(key);
+    const isShort =
+      operation.kind !== "eval" || Number(operation.args[1]) < RESTRICTED_SCRIPT_STEPS / 2;
+    this.#send({ kind: "operation", operation }, (taken) => {
       const text = isError(taken) ? taken.text : "";
       if (text.includes("LEASE")) this.#world.tally.add("rolled back");
-      if (text.includes("RATE")) this.#world.tally.add("over rate");
+      if (text.startsWith("QUOTA")) this.#world.tally.add("over rate");
+      if (isShort && text.includes("step limit")) throw new Violation(SHORT_NAME, text);
       this.#checkLease(key, taken);
     });
   }
@@ -102,7 +113,7 @@ export class TenantClient {
   #drawTake(key: string): Operation {
     const expireMs = this.#random.between(LEASE_MS / 2, 2 * LEASE_MS);
     if (this.#random.chance(1, 2)) {
-      const args = [String(expireMs), String(this.#random.below(1_000_000))];
+      const args = [String(expireMs), String(this.#random.below(this.#random.pick(STEPS_MOST)))];
       return { kind: "eval", db, sha: TAKE_SHA, body: TAKE, keys: [key], args, readOnly: false };
     }
     const operations = [hashSet(key), expire(key, expireMs)];
