@@ -11,8 +11,13 @@ import type { AbandonProgress, GroupSlots, Layout } from "./layout.ts";
 import { count, moveText } from "./move-text.ts";
 import { otherClusterLines, sideText, stageText } from "./split-text.ts";
 
+export interface ShownView extends ClusterView {
+  /** Advice about a setup that works. Absent if there is none. */
+  readonly hints?: readonly string[];
+}
+
 /** Formats the status as tables, followed by one line for each pending change and each problem. */
-export function statusText(view: ClusterView, layout: Layout | null = null): string {
+export function statusText(view: ShownView, layout: Layout | null = null): string {
   const hosts = view.groups[0]?.hosts;
   const nodes = view.nodes.map((node) => nodeRow(node, view.asked, hosts));
   const head = ["group", "leader", "ballot", "chosen", "applied", "lease", "behind"];
@@ -40,13 +45,14 @@ export function statusText(view: ClusterView, layout: Layout | null = null): str
     ...(layout?.split?.others.length ? [...otherClusterLines(layout.split), ""] : []),
     ...(view.mixed ? [mixedText(view.nodes)] : []),
     ...changes.map((text) => `~ under way: ${text}`),
+    ...(view.hints ?? []).map((text) => `~ hint: ${text}`),
     ...(findings.length === 0 ? ["All is well."] : findings.map((text) => `! ${text}`)),
     "",
   ].join("\n");
 }
 
 /** Formats a {@link ClusterView} as one line of JSON, with a `layout` field if the layout is known. */
-export function statusJson(view: ClusterView, layout: Layout | null = null): string {
+export function statusJson(view: ShownView, layout: Layout | null = null): string {
   return `${JSON.stringify(layout === null ? view : { ...view, layout })}\n`;
 }
 

@@ -34,7 +34,8 @@ import { STATUS_COMMAND, STATUS_WAIT_MS } from "../own-commands.ts";
 import { ownNumber, splitOptions } from "../own-options.ts";
 import type { Layout } from "./layout.ts";
 import { askLayout } from "./layout.ts";
-import { abandonProblems, statusJson, statusText } from "./status-text.ts";
+import { abandonProblems, statusJson, statusText, type ShownView } from "./status-text.ts";
+import { askUserHints } from "./unlimited-users.ts";
 import { quarantineReason } from "../../admin/divergence.ts";
 import { describeDegradation } from "../../admin/health.ts";
 
@@ -187,12 +188,14 @@ async function watch(asked: Asked): Promise<void> {
 /** Gets the status of one node and, through it, of all nodes that it can reach. Rejects with {@link NodeUnreachable}. */
 async function askCluster(
   client: NodeClient,
-): Promise<{ readonly view: ClusterView; readonly layout: Layout | null }> {
+): Promise<{ readonly view: ShownView; readonly layout: Layout | null }> {
   const view = await settledView(() => askView(client));
   // Reading the cluster map needs a leader of group 0. Without one, the request would only time out.
   const hasMap = (view.groups[0]?.leaseMs ?? null) !== null;
   const layout = hasMap ? await askLayout(client) : null;
-  return { view: { ...view, problems: [...view.problems, ...abandonProblems(layout)] }, layout };
+  const hints = layout === null ? [] : await askUserHints(client);
+  const problems = [...view.problems, ...abandonProblems(layout)];
+  return { view: { ...view, problems, ...(hints.length > 0 && { hints }) }, layout };
 }
 
 async function askView(client: NodeClient): Promise<ClusterView> {
