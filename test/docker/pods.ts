@@ -60,7 +60,7 @@ export class Pods {
       });
     }
     const script = [
-      ...printed("deployment.md", /^umask[^`]+/gm),
+      ...printed("kubernetes.md", /^umask[^`]+/gm),
       ...printed("kubernetes.md", /^domain=[^`]+?(?=^kubectl)/gm),
       "cp ca.pem ca.crt",
     ]

@@ -1,25 +1,18 @@
-/** Builds the cluster of `docs/deployment.md` from its printed commands. Only the addresses and paths differ. */
-import { readFileSync, writeFileSync } from "node:fs";
+/** Builds and maintains the cluster of `docs/deployment.md` with its printed commands. */
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import * as assert from "uvu/assert";
 import { readStatus } from "../../src/admin/status.ts";
 import { present } from "../../src/base/assert.ts";
+import { block, local, withSite, type PrintedPort, type Site } from "../deployment/site.ts";
 import { read } from "../docker/manifest.ts";
 import type { Ports } from "../recipes/programs.ts";
 import { ManagedProcess } from "../support/managed-process.ts";
-import { paxlockCommand, runPaxlock } from "../support/paxlock-process.ts";
-import { freePort } from "../support/ports.ts";
 import { findProgram } from "../support/programs.ts";
 import { RespClient } from "../support/resp-client.ts";
-import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import { untilWith } from "../support/until.ts";
 import { printed } from "./printed.ts";
-import { output } from "./projects.ts";
 
-/** Replaces the page's 10.0.0.x, so that every machine has its own address and certificate. */
-const SUBNET = "127.0.10.";
-export const BALANCER_HOST = `${SUBNET}10`;
-const PRINTED_PORTS = [6300, 6379, 7379, 8443, 16379, 26379] as const;
+export const BALANCER_HOST = local("10.0.0.10");
 const until = untilWith({ everyMs: 250 });
 
 export interface Machine {
@@ -29,20 +22,28 @@ export interface Machine {
 }
 
 export class DeployedCluster {
-  readonly cwd: string;
-  readonly machines: readonly Machine[] = [1, 2, 3].map((id) => ({ id, host: `${SUBNET}${id}` }));
-  /** Includes those that have ended. */
-  readonly processes: ManagedProcess[] = [];
-  readonly #nodes = new Map<Machine, ManagedProcess>();
-  readonly #ports: ReadonlyMap<number, number>;
+  readonly site: Site;
+  readonly machines: readonly Machine[] = [1, 2, 3].map((id) => ({
+    id,
+    host: local(`10.0.0.${id}`),
+  }));
 
-  constructor(cwd: string, ports: ReadonlyMap<number, number>) {
-    this.cwd = cwd;
-    this.#ports = ports;
+  constructor(site: Site) {
+    this.site = site;
   }
 
-  port(printedPort: (typeof PRINTED_PORTS)[number]): number {
-    return present(this.#ports.get(printedPort), "the port is reserved");
+  /** The administrator's directory. */
+  get cwd(): string {
+    return this.site.cwd;
+  }
+
+  /** Includes those that have ended. */
+  get processes(): readonly ManagedProcess[] {
+    return this.site.processes;
+  }
+
+  port(printedPort: PrintedPort): number {
+    return this.site.port(printedPort);
   }
 
   get ports(): Ports {
@@ -54,70 +55,81 @@ export class DeployedCluster {
     };
   }
 
-  node(machine: Machine): ManagedProcess {
-    return present(this.#nodes.get(machine), "the node has been started");
+  node({ host }: Machine): ManagedProcess {
+    return this.site.service(host);
   }
 
+  /** Creates the cluster and the application `billing`, without its agent. */
   async install(): Promise<void> {
-    await this.#shell(this.#block("umask"));
-    await this.issueCertificates();
-    await Promise.all(this.machines.map(async (machine) => this.start(machine, "--bootstrap=yes")));
+    const [create = ""] = block("paxlock app create").split("\n");
+    const extended = block("paxlock init 10").replace("\n", ` --extra-hosts ${BALANCER_HOST}\n`);
+    await this.site.run(`${extended}${create}`);
     await this.untilWell();
-    await Promise.all(this.processes.map(async (node) => node.end("SIGINT")));
-    await Promise.all(this.machines.map(async (machine) => this.start(machine)));
-    await this.untilWell();
-    assert.is(await this.#shell(this.#block("printf")), "OK\n");
   }
 
-  async issueCertificates(): Promise<void> {
-    await this.#shell(this.#block("for host"));
+  /** Works only until a machine has been replaced. */
+  async renewCertificates(): Promise<void> {
+    await this.site.run(block("--renew"));
   }
 
-  /** Returns the environment that `docs/failover.md` gives an application. */
+  /** Erases the machine, whose node must have stopped, and gives it a new node. */
+  async replace(machine: Machine): Promise<void> {
+    const id = Math.max(...this.machines.map((each) => each.id)) + 1;
+    const script = block("--replace")
+      .replaceAll(/(?<=replace )1|(?<=node-|replace 1 )4/g, (first) =>
+        String(first === "1" ? machine.id : id),
+      )
+      .replaceAll("10.0.0.1", machine.host);
+    rmSync(this.site.path(machine.host, "/"), { recursive: true });
+    await this.site.run(script);
+    machine.id = id;
+  }
+
+  /** Replaces the cluster with one that is restored from a new backup of the first machine's timer. */
+  async restore(hold: string): Promise<void> {
+    const { host } = present(this.machines[0], "there is a machine");
+    const file = present((await this.site.fireBackupTimer(host)).at(-1), "there is a backup");
+    await this.site.run(block("systemctl stop"));
+    await this.site.run(block("--restore").replace("FILE", file).replace("60s", hold));
+    for (const [index, machine] of this.machines.entries()) machine.id = index + 1;
+  }
+
+  /** Returns the environment that `docs/failover.md` gives an application without an agent. */
   async variables(): Promise<NodeJS.ProcessEnv> {
     const [line] = printed("failover.md", /^export LOCK_.*/gm);
-    const lines = (await this.#shell(`${line}; env | grep ^LOCK_`)).trim().split("\n");
+    const lines = (await this.site.run(`${line}; env | grep ^LOCK_`)).trim().split("\n");
     return Object.fromEntries(lines.map((each) => each.split("=") as [string, string]));
   }
 
-  /** Starts a machine's node. A new node ID has an empty data directory. */
-  async start(machine: Machine, ...args: string[]): Promise<void> {
-    const { id, host } = machine;
-    const text = this.#block("node-id")
-      .replace(/^node-id 1\nbind .*/, `node-id ${id}\nbind ${host}`)
-      .replace(/\d(?==)/g, (first) => String(this.machines[Number(first) - 1]?.id))
-      .replace("/var/lib/paxlock", join(this.cwd, `data-${id}`))
-      .replaceAll("/etc/paxlock", join(this.cwd, host));
-    writeFileSync(this.#file(machine), id > this.machines.length ? `${text}join yes\n` : text);
-    const node = new ManagedProcess(
-      paxlockCommand(["serve", "--config", this.#file(machine), ...args]),
-    );
-    this.#nodes.set(machine, node);
-    this.processes.push(node);
-    await node.until(() => node.stdout.includes('"msg":"ready"'));
+  async start({ host }: Machine): Promise<void> {
+    await this.site.start(host);
   }
 
   startBalancer(): ManagedProcess {
     const file = join(this.cwd, "haproxy.cfg");
-    let global = this.#block("global").replace("/etc/haproxy", this.cwd);
+    const [section = ""] = printed("deployment.md", /^global[^`]+/gm);
+    let global = this.site.localise(section).replace("/etc/haproxy", join(this.cwd, "admin"));
     if (process.getuid?.() !== 0) global = global.replace(/^ +(user|group) .*\n/gm, "");
     writeFileSync(file, global + read("haproxy.cfg"));
     const haproxy = new ManagedProcess({
       command: findProgram("haproxy") ?? "",
       args: ["-db", "-f", file],
     });
-    this.processes.push(haproxy);
+    this.site.processes.push(haproxy);
     return haproxy;
   }
 
-  /** Runs a `paxlock` command that must succeed. */
-  async paxlock(machine: Machine, ...args: string[]): Promise<void> {
-    await output(paxlockCommand([...args, "--config", this.#file(machine)]));
+  /** Runs a `paxlock` command that must succeed, against one machine. */
+  async paxlock({ host }: Machine, ...args: string[]): Promise<void> {
+    await this.site.run(`paxlock ${args.join(" ")} --host ${host}`);
   }
 
-  async untilWell(machine = present(this.machines[0], "there is a machine")): Promise<void> {
-    const status = ["status", "--config", this.#file(machine)];
-    await until("the cluster is well", async () => (await runPaxlock(status)).code === 0);
+  async untilWell({ host } = present(this.machines[0], "there is a machine")): Promise<void> {
+    const status = `paxlock status --host ${host}`;
+    await until(
+      "the cluster is well",
+      async () => (await this.site.attempt(status)).exit?.code === 0,
+    );
   }
 
   /** Sends one command as the administrator. */
@@ -126,7 +138,7 @@ export class DeployedCluster {
     words: readonly (string | number)[],
     port = this.port(6379),
   ): Promise<unknown> {
-    const file = (name: string): string => this.#file(machine, name);
+    const file = (name: string): string => this.site.path(machine.host, `etc/paxlock/${name}`);
     const tls = { ca: file("ca.pem"), cert: file("node.pem"), key: file("node.key") };
     const client = await RespClient.connect({ host: machine.host, port, tls });
     await client.call("AUTH", readFileSync(file("password"), "utf8").trim());
@@ -159,39 +171,15 @@ export class DeployedCluster {
       );
     });
   }
-
-  #file({ host }: Machine, name = "node.conf"): string {
-    return join(this.cwd, host, name);
-  }
-
-  /** Returns the page's code block that starts with these words, with local addresses. */
-  #block(start: string): string {
-    const [text = ""] = printed("deployment.md", new RegExp(`^${start}[^\`]+`, "gm"));
-    return text
-      .replace(/\d+/g, (port) => String(this.#ports.get(Number(port)) ?? port))
-      .replaceAll("10.0.0.", SUBNET);
-  }
-
-  async #shell(script: string): Promise<string> {
-    return output({ command: "sh", args: ["-ec", script], cwd: this.cwd });
-  }
 }
 
 export async function withDeployedCluster(
   body: (cluster: DeployedCluster) => Promise<unknown>,
 ): Promise<void> {
-  await withTemporaryDirectory(async (cwd) => {
-    const ports = new Map<number, number>();
-    for (const port of PRINTED_PORTS) ports.set(port, await freePort());
-    const cluster = new DeployedCluster(cwd, ports);
-    try {
-      await cluster.install();
-      await body(cluster);
-    } catch (thrown) {
-      for (const each of cluster.processes) console.log(each.describe());
-      throw thrown;
-    } finally {
-      await Promise.all(cluster.processes.map(async (each) => each.end("SIGKILL")));
-    }
+  await withSite(async (site) => {
+    site.linkCheckout();
+    const cluster = new DeployedCluster(site);
+    await cluster.install();
+    await body(cluster);
   });
 }

@@ -138,7 +138,8 @@ export function deploymentScenes(test: Test, clients: Clients): void {
   test("clients survive a leader kill in the cluster of the deployment page", async () => {
     const programs = await programsOf(clients);
     await withDeployedCluster(async (cluster) => {
-      await shell(cluster.cwd, printed("languages.md", /^keytool .*/gm));
+      const files = join(cluster.cwd, "app-billing");
+      await shell(files, printed("languages.md", /^keytool .*/gm));
       const [leader] = cluster.machines;
       assert.ok(leader);
       await cluster.makeLeader(leader);
@@ -150,7 +151,7 @@ export function deploymentScenes(test: Test, clients: Clients): void {
         const queues = await Promise.all(
           drivers.map(async (driver) => {
             const key = `billing:${driver.language}`;
-            driver.send(`tls ${cluster.cwd}/ca`);
+            driver.send(`tls ${files}/ca`);
             const acquire = driver.client(LEASE_MS.long, urls);
             const holder = acquire(key);
             await holder.token();

@@ -1,7 +1,7 @@
-/** Takes the secure deployment of `docs/deployment.md` through its maintenance and two faults, while recipes use it. */
+/** Takes the secure deployment of `docs/deployment.md` through its maintenance, two faults and a restore, while recipes use it. */
 import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect } from "node:tls";
 import { Redis } from "ioredis";
@@ -51,10 +51,10 @@ const PLANNED_WORK: Readonly<Record<string, (cluster: DeployedCluster) => Promis
   },
 
   async renewal(cluster) {
-    await cluster.issueCertificates();
-    for (const { host } of cluster.machines) {
+    await cluster.renewCertificates();
+    for (const { id, host } of cluster.machines) {
       const [ca, cert, key] = ["ca.pem", "node.pem", "node.key"].map((name) =>
-        readFileSync(join(cluster.cwd, host, name)),
+        readFileSync(join(cluster.cwd, `node-${id}`, name)),
       );
       for (const port of [6379, 7379, 26379, 8443, 16379] as const) {
         await until(`port ${port} of ${host} has the new certificate`, async () => {
@@ -70,19 +70,7 @@ const PLANNED_WORK: Readonly<Record<string, (cluster: DeployedCluster) => Promis
 
   async replacement(cluster) {
     await inTurn(cluster, async (machine) => {
-      const other = cluster.machines.find((each) => each !== machine);
-      assert.ok(other);
-      const old = machine.id;
-      machine.id = Math.max(...cluster.machines.map(({ id }) => id)) + 1;
-      await cluster.start(machine);
-      await cluster.paxlock(
-        other,
-        "member",
-        "replace",
-        `${old}`,
-        `${machine.id}`,
-        `${machine.host}:${cluster.port(16379)}`,
-      );
+      await cluster.replace(machine);
       await cluster.makeLeader(machine);
     });
   },
@@ -141,6 +129,34 @@ async function live(
   }
 }
 
+/** Every initial member has been replaced, so the backup names other nodes than the first `peers` did. */
+async function restore(cluster: DeployedCluster, observer: Redis): Promise<void> {
+  await observer.set("in-backup", "kept");
+  const tokenOf = async (key: string): Promise<bigint> => {
+    await observer.set(key, "me", "PX", 600_000, "NX");
+    const token = BigInt(String(await observer.call("LOCK.TOKEN", key)));
+    await observer.del(key);
+    return token;
+  };
+  const before = await tokenOf("job");
+
+  await cluster.restore("1s --force-hold");
+  await cluster.untilWell();
+
+  await until(
+    "the hold has ended",
+    async () => (await observer.get("in-backup").catch(() => null)) === "kept",
+  );
+  assert.ok((await tokenOf("job")) > before);
+  for (const { host } of cluster.machines) {
+    const files = readdirSync(cluster.site.path(host, "var/lib/paxlock"));
+    assert.equal(
+      files.filter((name) => name.endsWith(".signal")),
+      [],
+    );
+  }
+}
+
 /** Runs the recipes of `build`, and with `isBalanced` also the one behind HAProxy. */
 export async function playLifecycle(build: Build, { isBalanced = false } = {}): Promise<void> {
   await withDeployedCluster(async (cluster) => {
@@ -152,7 +168,7 @@ export async function playLifecycle(build: Build, { isBalanced = false } = {}): 
     cluster.startBalancer();
     const variables = await cluster.variables();
     const { LOCK_CA = "", LOCK_USER, LOCK_PASSWORD } = variables;
-    // The observer only reads, so it can resend everything.
+    // The observer's requests are idempotent, so it can resend everything.
     const observer = new Redis(
       `rediss://${LOCK_USER}:${LOCK_PASSWORD}@${BALANCER_HOST}:${cluster.port(6300)}`,
       {
@@ -164,6 +180,7 @@ export async function playLifecycle(build: Build, { isBalanced = false } = {}): 
       await withPrograms(withVariables(programs, variables), async (drivers) =>
         live(cluster, drivers, observer),
       );
+      await restore(cluster, observer);
     } finally {
       observer.disconnect();
     }
