@@ -7,6 +7,7 @@ import type { ClientService } from "../cluster/clients/client-service.ts";
 import type { SentinelMaster } from "../cluster/clients/sentinel-master.ts";
 import type { LostNodes } from "../cluster/members/lost-nodes.ts";
 import type { PeerContext } from "../group/context.ts";
+import type { StampClock } from "../group/stamp-clock.ts";
 import { findGroup } from "../group/group.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { Broadcast } from "../router/broadcast.ts";
@@ -34,6 +35,7 @@ export interface Recipients extends PeerContext {
   readonly options: { readonly transport: Transport | null };
   readonly health: { hasHeard: boolean };
   readonly clients: ClientService;
+  readonly stamps: StampClock;
   readonly master: SentinelMaster;
   readonly locks: LockService;
   readonly lostNodes: LostNodes;
@@ -98,6 +100,7 @@ function dispatch(node: Recipients, from: NodeId, message: PeerMessage): void {
       if (node.reports.received(from, message, node.clock.monotonicMs())) {
         node.replica.checkDisks();
         node.checks.received(from, node.reports.of(from)?.fingerprints ?? "");
+        node.stamps.follow(node.reports.of(from)?.stampMs ?? 0);
         node.clients.reported(from);
         node.master.reported(from);
       } else if (!node.isStopping) node.admin.received(from, message);

@@ -51,6 +51,7 @@ import type { NodeEvent } from "../group/node-event.ts";
 import { Outbound } from "../group/outbound.ts";
 import { PeerReports, reportMessage } from "../group/peer-reports.ts";
 import type { ReplicaPort } from "../group/ports.ts";
+import { StampClock } from "../group/stamp-clock.ts";
 import { Subscriptions } from "../group/subscriptions.ts";
 import type { Timings } from "../group/timings.ts";
 import { DEFAULT_TIMINGS } from "../group/timings.ts";
@@ -105,6 +106,7 @@ export class NodeCore implements NodeContext {
   readonly onEvent: (event: NodeEvent) => void;
   readonly events = new Subscriptions();
   readonly reports = new PeerReports();
+  readonly stamps: StampClock;
   readonly outbound: Outbound;
   readonly load = new InFlightLimit({
     operations: OPERATIONS_IN_FLIGHT_MAX,
@@ -170,6 +172,7 @@ export class NodeCore implements NodeContext {
     this.boot = options.boot;
     this.clock = options.clock;
     this.scheduler = options.scheduler;
+    this.stamps = new StampClock(options.clock);
     this.timings = { ...DEFAULT_TIMINGS, ...options.timings };
     this.requestTicks = Math.max(1, Math.ceil(this.timings.requestTimeoutMs / this.timings.tickMs));
     this.traces = options.traces ?? false;
@@ -488,6 +491,7 @@ export class NodeCore implements NodeContext {
       boot,
       reachableGroups: this.outages.reachableGroups,
       splits: this.routes.foreign.length,
+      stampMs: this.stamps.nowMs(),
       quarantined: this.checks.quarantined,
       durableMembers: new Map(this.hosted.map((group) => [group.id, group.membersDurableThrough])),
     };
@@ -570,6 +574,7 @@ export class NodeCore implements NodeContext {
     this.replica.checkDisks();
     this.checks.run();
     this.outages.run();
+    for (const { highestStampMs } of this.hosted) this.stamps.followStored(highestStampMs);
     // Reports are repeated because any one of them may be lost.
     if (disk.isUnhealthy || this.tick % (POLICY_RUNS_PER_REPORT * this.#policyTicks) === 0)
       this.#report();
@@ -590,6 +595,7 @@ export class NodeCore implements NodeContext {
     return {
       groupBytesMax: (id) => shares.of(id),
       redlockQuorum: () => this.options.redlockQuorum ?? 0,
+      stampMs: () => this.stamps.nowMs(),
       placedLevel: () =>
         this.routes.map.placement === undefined ? 0 : this.group(0).summary.level,
       historyLevel: () => (this.history.isOn ? this.group(0).summary.level : 0),

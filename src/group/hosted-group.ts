@@ -18,6 +18,8 @@ export interface HostedGroup {
   readonly agreement: Agreement;
   /** The highest fencing token that the applied entries have issued. */
   readonly lastToken: number;
+  /** An upper limit on the stamps in the receipts and horizons. */
+  readonly highestStampMs: WallMillis;
   /** The history events that await export. A snapshot replaces this object, so do not keep it. */
   readonly outbox: OutboxView;
   /** The queue positions of polling clients. A snapshot replaces this object, so do not keep it. */

@@ -5,7 +5,7 @@
  * A report is an admin command with name/value pairs, and its reply is ignored. A node skips names that it does not
  * know. An older release rejects the whole command, which is harmless.
  */
-import type { GroupId, Millis, NodeId, LogIndex } from "../base/ids.ts";
+import type { GroupId, Millis, NodeId, LogIndex, WallMillis } from "../base/ids.ts";
 import type { Member } from "../paxos/members.ts";
 import { Membership } from "../paxos/membership.ts";
 import type { AdminMessage } from "../wire/peer-messages.ts";
@@ -46,6 +46,8 @@ export interface NodeReport {
   readonly reachableGroups: readonly GroupId[];
   /** The number of splits that the node has carried out. */
   readonly splits: number;
+  /** The node's `StampClock`. It is 0 from releases before 0.11.0. */
+  readonly stampMs?: WallMillis;
   /** `HostedGroup.membersDurableThrough` for each replica of the node. Null from releases before 0.4.0. */
   readonly durableMembers: ReadonlyMap<GroupId, LogIndex> | null;
 }
@@ -85,6 +87,7 @@ export class PeerReports {
       boot: Number(fields.get("boot") ?? 0),
       reachableGroups: fields.get("reachable-groups")?.split(",").map(Number) ?? [],
       splits: Number(fields.get("splits") ?? 0),
+      stampMs: Number(fields.get("stamp") ?? 0) || 0,
       durableMembers: parseIndexes(fields.get("durable-members")),
       atMs: nowMs,
     });
@@ -216,6 +219,7 @@ export function reportMessage(report: NodeReport): AdminMessage {
   if (boot !== 0) args.push("boot", String(boot));
   if (reachableGroups.length > 0) args.push("reachable-groups", reachableGroups.join());
   if (report.splits > 0) args.push("splits", String(report.splits));
+  if (report.stampMs) args.push("stamp", String(report.stampMs));
   if (report.durableMembers !== null) {
     args.push("durable-members", [...report.durableMembers].map((pair) => pair.join(":")).join());
   }

@@ -62,6 +62,8 @@ export interface Entry {
    * leases.
    */
   readonly wallMs: WallMillis;
+  /** The leader's `StampClock`, if it differs noticeably from {@link wallMs}. Only receipts use it. */
+  readonly stampMs?: WallMillis;
   readonly operations: readonly Operation[];
   /**
    * The client that sent each operation; empty for an operation of a node itself. It may be absent if no operation has a client,

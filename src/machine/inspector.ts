@@ -151,6 +151,10 @@ export class Inspector {
     return countersOf(this.#keyspace);
   }
 
+  get highestStampMs(): number {
+    return this.#keyspace.receipts.highestStampMs;
+  }
+
   /** An upper limit on the fencing tokens that this group has issued. */
   get lastToken(): string {
     const { tokenEpoch, tokenCounter } = this.#keyspace;

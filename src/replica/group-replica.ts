@@ -243,6 +243,10 @@ export class GroupReplica implements ReplicaPort, GroupState {
     return this.paxos;
   }
 
+  get highestStampMs(): number {
+    return this.#machine.inspect.highestStampMs;
+  }
+
   get lastToken(): number {
     return Number(this.#machine.inspect.lastToken);
   }

@@ -67,6 +67,8 @@ export interface ReplicaHooks {
   groupBytesMax(group: GroupId): number;
   /** Returns the configured number of Redlock votes that make a lock, or 0 for a majority of the nodes. */
   redlockQuorum(): number;
+  /** Returns the time of the node's `StampClock`. */
+  stampMs(): number;
   /** Returns the feature level of group 0 if placement is on, and 0 otherwise. All nodes support that level. */
   placedLevel(): number;
   /** Returns the feature level of group 0 if history is on, and 0 otherwise. All members of group 0 support that level. */

@@ -34,6 +34,9 @@ import type { PeerContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
 import { reportStep } from "../group/request-trace.ts";
 
+/** An entry omits the stamp clock while the wall clock is this close to it. */
+const STAMP_TOLERANCE_MS = 1_000;
+
 /** A proposed batch. `entry` is kept so that the leader need not decode its own bytes. */
 export interface InFlight {
   readonly index: LogIndex;
@@ -172,6 +175,7 @@ export class Proposals {
       readonly stateBytesMax: number;
       readonly members: number;
       readonly redlockQuorum: number;
+      readonly stampMs: WallMillis;
     },
   ): Entry {
     const batch = present(this.#waiting.shift(), "a batch waits");
@@ -188,6 +192,9 @@ export class Proposals {
     const isBounded =
       level >= FEATURES.stateBytesMax && stateBytesMax < machine.inspect.stateBytesMax;
     const redlockQuorum = quorumToLog(machine, batch.operations, stamp);
+    const { stampMs } = stamp;
+    const hasStamp =
+      level >= FEATURES.receipts && Math.abs(stampMs - stamp.wallMs) > STAMP_TOLERANCE_MS;
     const entry: Entry = {
       level,
       nowMs: stamp.nowMs,
@@ -205,6 +212,7 @@ export class Proposals {
       origins: batch.origins.length === 0 ? NO_ORIGINS : batch.origins,
       ...(isBounded ? { stateBytesMax } : {}),
       ...(redlockQuorum === 0 ? {} : { redlockQuorum }),
+      ...(hasStamp ? { stampMs } : {}),
     };
     const bytes = encodeEntry(entry);
     const index = paxos.propose(bytes);

@@ -58,6 +58,7 @@ export class Proposer {
         stateBytesMax: this.#hooks.groupBytesMax(group.id),
         members: group.members.length,
         redlockQuorum: this.#hooks.redlockQuorum(),
+        stampMs: this.#hooks.stampMs(),
       };
       const entry = this.#proposals.propose(group.paxos, group.machine, stamp);
       if (group.paxos.hasDistantMembers) this.#sharing.proposed(entry, this.#proposals.lastIndex);

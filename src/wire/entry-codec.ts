@@ -22,8 +22,9 @@
  *
  * Version 3 adds `stateBytesMax:varint` after `wallMs`, and is written only for entries that set this
  * limit. Version 4 is written only for entries that set the Redlock quorum. After `wallMs` it has
- * `redlockQuorum:varint  hasLimit:u8  [stateBytesMax:varint]`. Version 1 is read but no longer written. It has no
- * `parts`, proposal or origins.
+ * `redlockQuorum:varint  hasLimit:u8  [stateBytesMax:varint]`. Version 5 is written only for entries with a `stampMs`. It
+ * is like version 4, with `stampMs:varint` before the quorum, which may be 0. Version 1 is read but no longer written.
+ * It has no `parts`, proposal or origins.
  */
 import { assert } from "../base/assert.ts";
 import type { ClientIdentity } from "../base/client-identity.ts";
@@ -38,7 +39,10 @@ import { readOperation, writeOperation } from "../machine/operations/table.ts";
 import { readName, writeName } from "./name-codec.ts";
 
 /** The newest version of the entry format. */
-export const ENTRY_VERSION = 4;
+export const ENTRY_VERSION = 5;
+
+/** The format version of entries with `redlockQuorum` and without `stampMs`. */
+const QUORUM_VERSION = 4;
 
 /** The format version of entries with `stateBytesMax` and without `redlockQuorum`. */
 const LIMIT_VERSION = 3;
@@ -72,16 +76,18 @@ const scratch = new ByteWriter(16 * 1024);
 
 /** Encodes an entry into a new buffer, which the caller may keep. */
 export function encodeEntry(entry: Entry): Uint8Array {
-  const { operations, proposal, origins, stateBytesMax, redlockQuorum } = entry;
+  const { operations, proposal, origins, stateBytesMax, redlockQuorum, stampMs } = entry;
   assert(operations.length <= MAXIMUM_OPERATIONS, "an entry holds a bounded number of operations");
   scratch.reset();
-  if (redlockQuorum !== undefined) scratch.u8(ENTRY_VERSION);
+  if (stampMs !== undefined) scratch.u8(ENTRY_VERSION);
+  else if (redlockQuorum !== undefined) scratch.u8(QUORUM_VERSION);
   else scratch.u8(stateBytesMax === undefined ? NO_LIMIT_VERSION : LIMIT_VERSION);
   scratch.varint(partsOf(entry) + LEVEL_FACTOR * entry.level);
   scratch.number(entry.nowMs);
   scratch.number(entry.wallMs);
-  if (redlockQuorum !== undefined) {
-    scratch.varint(redlockQuorum);
+  if (stampMs !== undefined) scratch.varint(stampMs);
+  if (stampMs !== undefined || redlockQuorum !== undefined) {
+    scratch.varint(redlockQuorum ?? 0);
     scratch.u8(stateBytesMax === undefined ? 0 : 1);
   }
   if (stateBytesMax !== undefined) scratch.varint(stateBytesMax);
@@ -127,7 +133,7 @@ function decode(bytes: Uint8Array): Entry | string {
   }
   const nowMs = reader.number();
   const wallMs = reader.number();
-  const limit = readLimits(reader, version);
+  const optional = readOptionalFields(reader, version);
   const proposal = (parts & HAS_PROPOSAL) === 0 ? null : readProposal(reader, parts);
   if (reader.failed()) return "the entry is cut off or malformed before its operations";
   const count = reader.count(1);
@@ -169,7 +175,7 @@ function decode(bytes: Uint8Array): Entry | string {
       ? { level, nowMs, wallMs, operations, proposal, origins }
       : { level, nowMs, wallMs, operations, clients, proposal, origins };
   const entry = names === null ? unnamed : { ...unnamed, names };
-  return limit === null ? entry : { ...entry, ...limit };
+  return optional === null ? entry : { ...entry, ...optional };
 }
 
 function writeOperations(writer: ByteWriter, { operations, clients, names }: Entry): void {
@@ -198,16 +204,21 @@ function partsOf({ proposal, origins }: Entry): number {
   return parts | HAS_PROPOSAL | (proposal.after === 0 ? 0 : IS_CHAINED);
 }
 
-function readLimits(
+function readOptionalFields(
   reader: ByteReader,
   version: number,
-): Pick<Entry, "stateBytesMax" | "redlockQuorum"> | null {
+): Pick<Entry, "stateBytesMax" | "redlockQuorum" | "stampMs"> | null {
   if (version < LIMIT_VERSION) return null;
   if (version === LIMIT_VERSION) return { stateBytesMax: reader.varint() };
+  const stamp = version === QUORUM_VERSION ? {} : { stampMs: reader.varint() };
   const redlockQuorum = reader.varint();
   const hasLimit = reader.u8();
-  if (redlockQuorum === 0 || hasLimit > 1) reader.fail();
-  return hasLimit === 0 ? { redlockQuorum } : { redlockQuorum, stateBytesMax: reader.varint() };
+  if ((redlockQuorum === 0 && version === QUORUM_VERSION) || hasLimit > 1) reader.fail();
+  return {
+    ...stamp,
+    ...(redlockQuorum === 0 ? {} : { redlockQuorum }),
+    ...(hasLimit === 0 ? {} : { stateBytesMax: reader.varint() }),
+  };
 }
 
 function writeProposal(writer: ByteWriter, { node, boot, number, after }: Proposal): void {

@@ -2,6 +2,7 @@
 // runner: slow
 import * as assert from "uvu/assert";
 import type { CommandName } from "../../src/base/command-name.ts";
+import { RECEIPT_KEPT_MS } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { OK } from "../../src/base/reply.ts";
 import { INVALID_NAME, STOPPING } from "../../src/group/error-replies.ts";
@@ -50,6 +51,34 @@ function ask({ node, session }: LockClient, name: CommandName, operation: LockAc
 const codeOf = (reply: Reply): string => textOf(reply).split(" ", 1)[0] ?? "";
 
 suite("router/resends", (test) => {
+  test("writes run whatever the wall clocks do, also after a restart of all nodes", () => {
+    const { world } = ready();
+    let count = 0;
+    const writeEverywhere = (): void => {
+      for (const node of world.up) {
+        count += 1;
+        const answer = send(node, nameOf(count, node.core.stamps.nowMs()), INCR);
+        assert.is(world.answered(answer), count);
+      }
+      // The receipts expire, and raise the horizon.
+      world.pass(RECEIPT_KEPT_MS + 1_000);
+    };
+    const restart = (nodes: readonly TestNode[], jumpMs: number): void => {
+      for (const node of nodes) node.kill();
+      world.clock.wall += jumpMs;
+      for (const node of nodes) node.start();
+      world.pass(3_000);
+    };
+    const hourMs = 3_600_000;
+    writeEverywhere();
+    restart(world.nodes.slice(0, 1), hourMs);
+    writeEverywhere();
+    restart(world.nodes.slice(1, 2), -5 * hourMs);
+    writeEverywhere();
+    restart(world.nodes, -hourMs);
+    writeEverywhere();
+  });
+
   test("[S1] a write runs once, through followers and the leader", () => {
     const { world, leader, old, next, first } = ready();
     const copies = [

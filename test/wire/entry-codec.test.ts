@@ -144,10 +144,10 @@ suite("wire/entry-codec", (test) => {
 
   test("the error for an unknown format version names the version", () => {
     const bytes = encodeEntry(goldenEntry);
-    bytes[0] = 5;
+    bytes[0] = 6;
 
     assert.is(decodeEntry(bytes), null);
-    assert.match(entryFault(bytes) ?? "", /format 5, .* reads 1 to 4/);
+    assert.match(entryFault(bytes) ?? "", /format 6, .* reads 1 to 5/);
   });
 
   test("an unknown opcode is rejected with an error that names it", () => {
@@ -317,6 +317,18 @@ suite("wire/entry-codec", (test) => {
       assert.equal(decodeEntry(bytes), entry);
       assert.equal(encodeEntry(entry), bytes);
       assert.is(featureLevelOf(bytes), 7);
+    }
+  });
+
+  test("entries with a stamp clock have their golden bytes", () => {
+    const stamped = { ...levelledEntry, level: 14, stampMs: 1_800_000_000_000 };
+    const complete = { ...stamped, redlockQuorum: 2, stateBytesMax: 1_000_000 };
+    for (const [name, entry] of Object.entries({ stamped, complete })) {
+      const bytes = golden(`log-v5/${name}`, () => encodeEntry(entry));
+
+      assert.equal(decodeEntry(bytes), entry);
+      assert.equal(encodeEntry(entry), bytes);
+      assert.is(featureLevelOf(bytes), 14);
     }
   });
 

@@ -99,7 +99,10 @@ export function loadLostSlots(keyspace: Keyspace, load: Load, host: OperationHos
   keyspace.raiseCounters(load.floor);
   // The lost group may have run any command that an agent has sent so far [S1].
   if (level >= FEATURES.receipts) {
-    keyspace.receipts.horizons.raiseLost(slots, keyspace.wallMs + RECEIPT_STAMP_AHEAD_MS_MAX);
+    keyspace.receipts.horizons.raiseLost(
+      slots,
+      keyspace.receipts.stampMs + RECEIPT_STAMP_AHEAD_MS_MAX,
+    );
   }
   // Import the slots as a slot move would, but with a write freeze and no rows.
   importPacket(keyspace, {

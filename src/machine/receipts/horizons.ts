@@ -44,6 +44,10 @@ export class Horizons {
     return this.#users.size === 0 && this.#floor === NONE && this.#lost === null;
   }
 
+  get highest(): WallMillis {
+    return Math.max(this.#floor, this.#lost?.stamp ?? NONE, ...this.#users.values());
+  }
+
   /** True if a receipt of this command, or of a later one of its stream, may have been dropped. */
   covers({ user, stamp }: Pick<CommandName, "user" | "stamp">, marks: KeyMarks): boolean {
     if (stamp <= this.#floor || stamp <= (this.#users.get(user) ?? NONE)) return true;
@@ -77,8 +81,8 @@ export class Horizons {
   }
 
   /** Merges the horizon of lost slots into the floor, once it is too old to affect the other slots. */
-  retireLost(wallMs: WallMillis): void {
-    if (this.#lost === null || wallMs - this.#lost.stamp < RECEIPT_KEPT_MS) return;
+  retireLost(stampMs: WallMillis): void {
+    if (this.#lost === null || stampMs - this.#lost.stamp < RECEIPT_KEPT_MS) return;
     this.#floor = Math.max(this.#floor, this.#lost.stamp);
     this.#lost = null;
     this.#changed();

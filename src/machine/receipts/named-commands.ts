@@ -71,7 +71,7 @@ function writeOnce(keyspace: Keyspace, operation: Operation, name: CommandName, 
   if (earlier !== undefined) return earlier;
   // These rejections are not stored, so they say nothing about another copy [S3].
   if (receipts.horizons.covers(name, marks)) return errors.STAMP_TOO_OLD;
-  if (name.stamp > keyspace.wallMs + RECEIPT_STAMP_AHEAD_MS_MAX) return errors.STAMP_IN_FUTURE;
+  if (name.stamp > receipts.stampMs + RECEIPT_STAMP_AHEAD_MS_MAX) return errors.STAMP_IN_FUTURE;
   const rejection = marks === "" ? checkWithoutKeys(keyspace, operation, name) : null;
   if (rejection !== null) return rejection;
   const reply = isOvertaken(known, name, marks) ? errors.OVERTAKEN : host.execute(operation);

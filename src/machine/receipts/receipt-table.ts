@@ -3,7 +3,7 @@
  * receipts is full. The last two raise the horizon of its user [S1].
  */
 import type { CommandName } from "../../base/command-name.ts";
-import type { Millis, WallMillis } from "../../base/ids.ts";
+import type { WallMillis } from "../../base/ids.ts";
 import {
   EXPIRED_PER_ENTRY_MAX,
   RECEIPT_KEPT_MS,
@@ -11,6 +11,7 @@ import {
   RECEIPTS_MEMORY_SHARE,
 } from "../../base/limits.ts";
 import type { Documents } from "../documents.ts";
+import type { Entry } from "../entry.ts";
 import { RowList } from "../keyspace/row-list.ts";
 import type { RowLedger } from "../row-ledger.ts";
 import { NOT_STORED } from "../row-ledger.ts";
@@ -34,12 +35,15 @@ export class ReceiptTable {
   readonly horizons: Horizons;
   /** Oldest first, except that receipts from another group count as new. */
   readonly all = new RowList<Receipt>();
+  /** The leader's stamp clock in the current entry. */
+  stampMs: WallMillis = 0;
   readonly #rows: RowLedger;
   readonly #users = new Map<string, UserReceipts>();
   #bytes = 0;
   /** The next checkpoint writes the receipts with a higher row ID. */
   #cleanThrough = 0;
   #dirtySize = 0;
+  #highestStampMs: WallMillis = 0;
 
   constructor(rows: RowLedger, documents: Documents) {
     this.#rows = rows;
@@ -48,6 +52,11 @@ export class ReceiptTable {
 
   get bytes(): number {
     return this.#bytes;
+  }
+
+  /** It can differ between replicas, so `apply` must not read it. */
+  get highestStampMs(): WallMillis {
+    return Math.max(this.#highestStampMs, this.horizons.highest);
   }
 
   get dirtySize(): number {
@@ -80,8 +89,9 @@ export class ReceiptTable {
   }
 
   /** Call this at the start of each entry. Receipts cause no entries of their own, so an idle group keeps them. */
-  expire(clock: { readonly nowMs: Millis; readonly wallMs: WallMillis }): void {
-    this.horizons.retireLost(clock.wallMs);
+  expire(clock: Pick<Entry, "nowMs" | "wallMs" | "stampMs">): void {
+    this.stampMs = clock.stampMs ?? clock.wallMs;
+    this.horizons.retireLost(this.stampMs);
     if (this.all.size === 0) return;
     const due: Receipt[] = [];
     this.all.visitAfter(
@@ -166,6 +176,7 @@ export class ReceiptTable {
     else if ((receipts[receipts.length - 1] as Receipt).offset <= offset) receipts.push(receipt);
     else receipts.splice(firstAfter(receipts, offset), 0, receipt);
     this.all.append(receipt);
+    if (stamp > this.#highestStampMs) this.#highestStampMs = stamp;
     owner.bytes += bytes;
     this.#bytes += bytes;
     return receipt;

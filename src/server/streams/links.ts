@@ -167,7 +167,7 @@ export class Links {
       cluster: clusterIdOf(core),
       state: isLeaving ? "leaving" : core.clients.state === "ready" ? "ready" : "unready",
       hasReceipts: core.router.supportsReceipts,
-      stamp: core.clock.wallMs(),
+      stamp: core.stamps.nowMs(),
       stalledMs: isLeaving ? 0 : this.#check.stalledMs(request === "urgent"),
     };
   }
