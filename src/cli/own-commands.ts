@@ -79,6 +79,48 @@ const NODE_OPTIONS = [
   USER_OPTION,
 ] as const satisfies readonly OwnOption[];
 
+/** How long `paxlock agent --ready` waits. */
+export const AGENT_READY_WAIT_MS = { default: 3_000, max: 3_600_000 } as const;
+
+/** How long a stopping agent waits for outstanding replies. It covers a failover, but not a wait for a lock. */
+export const AGENT_STOP_MS = 10_000;
+
+export const AGENT_COMMAND = {
+  name: "agent",
+  options: [
+    {
+      name: "address",
+      placeholder: "host:port",
+      meaning:
+        "Client ports of the nodes, separated by commas. A rediss:// URL uses TLS, with --tls-ca-cert-file and, for a client certificate, --tls-cert-file and --tls-key-file.",
+      default: "address in the --config file",
+      repeats: true,
+    },
+    { ...USER_OPTION, default: "none, or the default user if a password is given" },
+    {
+      name: "unixsocket",
+      placeholder: "path",
+      meaning: "Listens on this Unix socket instead of a port. The umask sets its permissions.",
+    },
+    {
+      name: "allow-remote",
+      meaning:
+        "Allows a --bind address other than loopback. Anyone who can reach it uses the agent's login, without TLS.",
+    },
+    {
+      name: "ready",
+      meaning:
+        "Starts no agent. Waits until the agent with the same port or socket serves requests, and exits with 1 if it does not.",
+    },
+    {
+      name: "wait",
+      placeholder: "time",
+      meaning: "How long --ready waits.",
+      default: `${AGENT_READY_WAIT_MS.default / 1000}s`,
+    },
+  ],
+} as const satisfies OwnCommand;
+
 /** How long `paxlock status` waits for an answer. */
 export const STATUS_WAIT_MS = { default: 3_000, max: 600_000 } as const;
 

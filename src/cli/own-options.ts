@@ -160,12 +160,15 @@ function seeHelp({ name }: OwnCommand): string {
 }
 
 /** Loads the configuration from `argv`, the environment and the configuration file. Throws a `UsageError` if invalid. */
-export function loadProcessConfiguration(argv: readonly string[]): Configuration {
+export function loadProcessConfiguration(
+  argv: readonly string[],
+  readFile = (path: string): Uint8Array => readFileSync(path),
+): Configuration {
   const loaded = loadConfiguration({
     argv,
     env: process.env,
     workingDirectory: process.cwd(),
-    readFile: (path) => readFileSync(path),
+    readFile,
   });
   if (!loaded.ok) throw new UsageError(loaded.message);
   return loaded.configuration;

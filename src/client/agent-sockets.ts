@@ -1,7 +1,11 @@
 /** Runs the agent on Node's sockets, clock and timers, for `paxlock agent` and the ioredis connector. */
 import { randomBytes } from "node:crypto";
+import { connect, type LookupFunction, type Socket } from "node:net";
 import type { Duplex } from "node:stream";
+import { connect as connectTls, type ConnectionOptions } from "node:tls";
 import type { AgentPorts, Pipe, PipeEvents } from "../agent/ports.ts";
+import { parseEndpoint } from "../base/address.ts";
+import { assert } from "../base/assert.ts";
 import type { Millis } from "../base/ids.ts";
 
 /** How long a closing connection waits for a peer that does not read its last replies or does not close. */
@@ -19,6 +23,27 @@ export const SYSTEM_PORTS: Pick<AgentPorts, "clock" | "scheduler" | "random" | "
   random: () => Math.random(),
   randomBytes: (count) => randomBytes(count).toString("latin1"),
 };
+
+export interface DialOptions {
+  /** Undefined for a connection without TLS. */
+  readonly tls: ConnectionOptions | undefined;
+  readonly lookup?: LookupFunction;
+}
+
+/** Connects to a valid `host:port`. */
+export function dialNode(address: string, { tls, ...others }: DialOptions): Socket {
+  const parsed = parseEndpoint(address);
+  assert(parsed.ok, "the agent's addresses have been checked");
+  const options = { ...others, ...parsed.endpoint, allowHalfOpen: true };
+  return (tls === undefined ? connect(options) : connectTls({ ...tls, ...options })).setNoDelay();
+}
+
+/** Explains the error of a connection to a node. */
+export function socketProblem({ code, message }: NodeJS.ErrnoException): string {
+  if (code === "ECONNREFUSED") return "no node listens there";
+  if (code === "ENOTFOUND" || code === "EAI_AGAIN") return "the host name cannot be resolved";
+  return message === "" ? String(code) : message.trim();
+}
 
 /** The socket must allow half-open connections. */
 export function pipeOf(socket: Duplex): Pipe {
@@ -43,7 +68,7 @@ export function pipeOf(socket: Duplex): Pipe {
 export function forwardEvents(
   socket: Duplex,
   events: PipeEvents,
-  describe: (error: Error) => string = ({ message }) => message,
+  describe: (error: Error) => string = socketProblem,
 ): void {
   let problem = "the connection was closed";
   socket.on("data", (bytes: Uint8Array) => events.data(bytes));

@@ -28,8 +28,10 @@ export interface Target {
  * Throws a `UsageError` if the options are invalid. `--user` and `--requirepass` override the login in a URL. `--address`
  * and `--host` override the addresses in the configuration file, but keep their TLS.
  */
-export function targetOf({ serve, own }: SplitOptions): Target {
-  const configuration = loadProcessConfiguration(serve);
+export function targetOf(
+  { serve, own }: SplitOptions,
+  configuration = loadProcessConfiguration(serve),
+): Target {
   const { client, given } = configuration;
   const configured = parseAddressList(client.address || undefined, "address in --config");
   const [usual] = given.has("port") || given.has("tls-port") ? [] : configured;

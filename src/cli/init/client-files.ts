@@ -101,6 +101,8 @@ StartLimitIntervalSec=0
 
 [Service]
 ExecStart=paxlock agent --config ${target}/${AGENT_CONF}
+# A unit with After=${service} starts once the agent is ready, or after 30 seconds.
+ExecStartPost=-paxlock agent --config ${target}/${AGENT_CONF} --ready --wait 30s
 User=paxlock-agent
 Restart=on-failure
 RestartSec=1

@@ -1,0 +1,152 @@
+/** `paxlock agent`: runs the agent of `src/agent` as a process. It must load none of the server's code. */
+import type { Socket } from "node:net";
+import { Agent } from "../../agent/agent.ts";
+import type { Pipe, PipeEvents } from "../../agent/ports.ts";
+import { parseEndpoint } from "../../base/address.ts";
+import { assert } from "../../base/assert.ts";
+import type { Millis } from "../../base/ids.ts";
+import {
+  dialNode,
+  forwardEvents,
+  pipeOf,
+  socketProblem,
+  SYSTEM_PORTS,
+} from "../../client/agent-sockets.ts";
+import { VERSION } from "../../config/version.ts";
+import { createLog, streamSink, type Logger } from "../../node/log.ts";
+import { sharedLookup } from "../../transport/lookup.ts";
+import { NodeClient, NodeUnreachable } from "../connection/node-client.ts";
+import { tlsFailure } from "../connection/tls-failure.ts";
+import { complain, EXIT, UsageError } from "../output/complain.ts";
+import { AGENT_COMMAND, AGENT_READY_WAIT_MS, AGENT_STOP_MS } from "../own-commands.ts";
+import { loadProcessConfiguration, ownDuration, splitOptions } from "../own-options.ts";
+import { AgentLog } from "./agent-log.ts";
+import { Listeners } from "./listeners.ts";
+import { awaitAgent } from "./readiness.ts";
+import { entranceOf, remoteHost, Settings, type Entrance } from "./settings.ts";
+
+const LOGIN_CHECK_MS: Millis = 5_000;
+
+/** How long a stopped agent lets the application read its last replies and close its connections. */
+const EXIT_MS: Millis = 1_000;
+
+export async function agent(argv: readonly string[]): Promise<void> {
+  const options = splitOptions(argv, AGENT_COMMAND);
+  const { own } = options;
+  if (own.has("ready")) {
+    const { default: otherwise, max } = AGENT_READY_WAIT_MS;
+    const waitMs = ownDuration(own, { name: "wait", min: 1, max, otherwise });
+    return awaitAgent(entranceOf(options, loadProcessConfiguration(options.serve)), waitMs);
+  }
+  if (own.has("wait")) throw new UsageError("--wait needs --ready");
+  const settings = new Settings(options);
+  const { logFormat: format, logLevel: level, warnings } = settings.configuration;
+  const entrance = entranceOf(options, settings.configuration);
+  const remote = remoteHost(entrance);
+  if (remote !== undefined && !own.has("allow-remote")) {
+    throw new UsageError(
+      `bind ${remote} lets other machines use this agent, without TLS and with its login; give --bind 127.0.0.1, or confirm with --allow-remote`,
+    );
+  }
+  const terminal = process.stdout.isTTY;
+  const log = createLog({ format, level, terminal, sink: streamSink(process.stdout) });
+  for (const warning of warnings) log.warn(warning);
+  await new AgentProcess(settings, log).start(entrance);
+}
+
+class AgentProcess {
+  readonly #settings: Settings;
+  readonly #log: Logger;
+  readonly #listeners = new Listeners();
+  readonly #lookup = sharedLookup();
+  #agent: Agent | null = null;
+  /** The node in use, and whether a node has judged the present login. */
+  #node: string | null = null;
+  #isLoginChecked = false;
+  #isStopping = false;
+
+  constructor(settings: Settings, log: Logger) {
+    this.#settings = settings;
+    this.#log = log;
+  }
+
+  async start(entrance: Entrance): Promise<void> {
+    const log = this.#log;
+    const accept = (socket: Socket): void => {
+      if (this.#agent === null) socket.destroy();
+      else forwardEvents(socket, this.#agent.accept(pipeOf(socket), socket.remotePort ?? 0));
+    };
+    await this.#listeners.open(entrance, accept, ({ message }) =>
+      log.error(`cannot accept a connection: ${message}`),
+    );
+    const events = new AgentLog(log);
+    const { addresses: nodes } = this.#settings.access;
+    this.#agent = new Agent(nodes, {
+      ...SYSTEM_PORTS,
+      dial: (address, receiver) => this.#dial(address, receiver),
+      login: () => this.#settings.access.login,
+      report: (event) => {
+        events.report(event);
+        if (event.kind !== "moved" && event.kind !== "relaying") return;
+        this.#node = event.kind === "moved" ? event.to : event.address;
+        void this.#checkLogin();
+      },
+    });
+    this.#settings.watch((problem) => {
+      if (problem !== null) return log.error(`keeping the earlier settings: ${problem}`);
+      log.info("reloaded the password and the certificates");
+      this.#isLoginChecked = false;
+      void this.#checkLogin();
+    });
+    for (const signal of ["SIGTERM", "SIGINT"]) process.on(signal, () => this.#stop(signal));
+    if (process.connected) process.once("disconnect", () => this.#stop("the parent has exited"));
+    process.channel?.unref();
+    const { addresses } = this.#listeners;
+    log.info({ version: VERSION, addresses, nodes }, `listening on ${addresses.join(" and ")}`);
+  }
+
+  #dial(address: string, events: PipeEvents): Pipe {
+    const options = { tls: this.#settings.access.tls, lookup: this.#lookup };
+    const socket = dialNode(address, options);
+    socket.once("connect", () => {
+      if (!this.#listeners.isPeerOf(socket)) return;
+      complain(`${address} is this agent; name the nodes in --address`, EXIT.usage);
+      process.exit();
+    });
+    forwardEvents(socket, events, (error) => tlsFailure(error.message) ?? socketProblem(error));
+    return pipeOf(socket);
+  }
+
+  /** Reports a wrong login before the application connects. The agent keeps running, because its file may change. */
+  async #checkLogin(): Promise<void> {
+    const { target, login } = this.#settings.access;
+    if (this.#node === null || this.#isLoginChecked || login === null) return;
+    this.#isLoginChecked = true;
+    const parsed = parseEndpoint(this.#node);
+    assert(parsed.ok, "the agent uses valid addresses");
+    try {
+      (await NodeClient.open({ ...target, ...parsed.endpoint }, LOGIN_CHECK_MS)).close();
+    } catch (thrown) {
+      if (!(thrown instanceof NodeUnreachable)) throw thrown;
+      if (thrown.codes.length === 0) this.#isLoginChecked = false;
+      else this.#log.error(`cannot log in as ${login.user} at ${thrown.message}`);
+    }
+  }
+
+  /** A second signal, or the time limit, closes the connections that still wait for replies. */
+  #stop(cause: string): void {
+    if (this.#isStopping) return this.#agent?.destroy();
+    this.#isStopping = true;
+    this.#log.info({ cause }, "stopping after the outstanding replies");
+    this.#listeners.close();
+    const limit = setTimeout(() => {
+      this.#log.warn(`closing the connections that have no reply after ${AGENT_STOP_MS} ms`);
+      this.#agent?.destroy();
+    }, AGENT_STOP_MS);
+    this.#agent?.stop(() => {
+      clearTimeout(limit);
+      this.#log.info("stopped");
+      setTimeout(() => process.exit(), EXIT_MS).unref();
+    });
+  }
+}

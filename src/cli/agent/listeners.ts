@@ -1,0 +1,101 @@
+/** Opens the sockets on which the agent accepts the application's connections. */
+import { once } from "node:events";
+import { lstatSync, unlinkSync } from "node:fs";
+import { connect, createServer, type ListenOptions, type Server, type Socket } from "node:net";
+import { formatEndpoint, isLoopback } from "../../base/address.ts";
+import { errorMessage } from "../../base/error-message.ts";
+import { CommandFailed } from "../output/complain.ts";
+import type { Entrance } from "./settings.ts";
+
+/** Thousands of connections arrive at once when an application starts. */
+const BACKLOG = 4_096;
+
+const MISSING_ADDRESS: readonly unknown[] = ["EADDRNOTAVAIL", "EAFNOSUPPORT"];
+
+export class Listeners {
+  readonly #servers: Server[] = [];
+
+  /** Rejects with `CommandFailed`, and then leaves no socket open. */
+  async open(
+    entrance: Entrance,
+    accept: (socket: Socket) => void,
+    onError: (error: Error) => void,
+  ): Promise<void> {
+    const listen = async (options: ListenOptions): Promise<Server> => {
+      const server = createServer({ allowHalfOpen: true, noDelay: true, keepAlive: true }, accept);
+      await once(server.listen({ ...options, backlog: BACKLOG }), "listening");
+      this.#servers.push(server.on("error", onError));
+      return server;
+    };
+    if ("path" in entrance) {
+      const { path } = entrance;
+      try {
+        if (await isStaleSocket(path)) unlinkSync(path);
+        await listen({ path });
+      } catch (thrown) {
+        throw failure(path, "--unixsocket", thrown);
+      }
+      return;
+    }
+    let { port } = entrance;
+    for (const [index, name] of entrance.hosts.entries()) {
+      const host = name.replace(/^-/, "");
+      try {
+        const server = await listen(host === "*" ? { port } : { host, port });
+        const bound = server.address();
+        if (typeof bound === "object") port = bound?.port ?? port;
+      } catch (thrown) {
+        const isOptional = host !== name && MISSING_ADDRESS.includes(codeOf(thrown));
+        if (isOptional && (this.#servers.length > 0 || index + 1 < entrance.hosts.length)) continue;
+        this.close();
+        throw failure(formatEndpoint({ host, port }), "--port", thrown);
+      }
+    }
+  }
+
+  get addresses(): string[] {
+    return this.#servers.map((server) => {
+      const bound = server.address() ?? "";
+      return typeof bound === "string"
+        ? bound
+        : formatEndpoint({ host: bound.address, port: bound.port });
+    });
+  }
+
+  /** True if an outgoing connection has reached one of these listeners. */
+  isPeerOf({ localAddress, remoteAddress = "", remotePort }: Socket): boolean {
+    const isThisMachine = remoteAddress === localAddress || isLoopback(remoteAddress);
+    return this.#servers.some((server) => {
+      const bound = server.address();
+      if (bound === null || typeof bound === "string" || bound.port !== remotePort) return false;
+      const isWildcard =
+        bound.address === "::" || (bound.address === "0.0.0.0" && !remoteAddress.includes(":"));
+      return isWildcard ? isThisMachine : bound.address === remoteAddress;
+    });
+  }
+
+  close(): void {
+    for (const server of this.#servers.splice(0)) server.close();
+  }
+}
+
+/** True for the socket file that a killed process has left behind. */
+async function isStaleSocket(path: string): Promise<boolean> {
+  if (lstatSync(path, { throwIfNoEntry: false })?.isSocket() !== true) return false;
+  const socket = connect(path);
+  const code = await once(socket, "connect").then(() => null, codeOf);
+  socket.destroy();
+  return code === "ECONNREFUSED";
+}
+
+function codeOf(thrown: unknown): string | undefined {
+  return (thrown as NodeJS.ErrnoException).code;
+}
+
+function failure(address: string, option: string, thrown: unknown): CommandFailed {
+  const problem =
+    codeOf(thrown) === "EADDRINUSE"
+      ? `it is in use; choose another ${option}`
+      : errorMessage(thrown as Error);
+  return new CommandFailed(`cannot listen on ${address}: ${problem}`);
+}
