@@ -17,7 +17,6 @@ import {
   isEmptyDirectory,
 } from "../transport/bootstrap-check.ts";
 import type { PeerTransport } from "../transport/peer-transport.ts";
-import { deleteSignalsOnceUsed } from "./bootstrap-signal.ts";
 import { systemScheduler } from "./clock.ts";
 import type { DataFolder } from "./data-folder.ts";
 import type { Logger } from "./log.ts";
@@ -41,8 +40,6 @@ export interface Bootstrap {
   readonly passed: Promise<void>;
   /** Resolves when a peer has barred this node from serving, and that is stored. The caller must stop serving at once. */
   readonly verdict: Promise<StartError>;
-  /** Call it once the groups exist. */
-  readonly watchSignals: (core: NodeCore) => void;
 }
 
 /** Throws a {@link StartError} if the directory is empty and bootstrapping is forbidden. */
@@ -94,10 +91,7 @@ export function prepareBootstrap(
       );
     },
   });
-  const watchSignals = (core: NodeCore): void => {
-    deleteSignalsOnceUsed(configuration.directory, () => core.group(0), log);
-  };
-  return { isEmpty, check, passed, verdict, watchSignals };
+  return { isEmpty, check, passed, verdict };
 }
 
 /**
@@ -138,7 +132,6 @@ export async function awaitVerdict(
   { transport, core }: { readonly transport: PeerTransport | null; readonly core: NodeCore },
   { bootstrapWaitMs }: Configuration,
 ): Promise<void> {
-  bootstrap.watchSignals(core);
   if (transport === null || bootstrap.isEmpty) return;
   const isSoleVoter = core.replica.groups.some(({ paxos }) => paxos.startedAlone);
   const dialled = isSoleVoter && sleep(bootstrapWaitMs / ALL_ACCEPTED_DIVISOR);

@@ -18,6 +18,7 @@ import { Server } from "../server/server.ts";
 import type { PeerListener } from "../transport/listener.ts";
 import type { AutoJoin } from "./auto-join.ts";
 import { awaitVerdict, checkDirectory } from "./bootstrap.ts";
+import { deleteSignalsOnceUsed } from "./bootstrap-signal.ts";
 import { listenToAll, loadTls } from "./client-ports.ts";
 import { systemClock, systemScheduler } from "./clock.ts";
 import { listenToPeers } from "./cluster.ts";
@@ -165,6 +166,7 @@ export async function startNode(
     if (failure !== null) throw failure;
   };
   await awaitVerdict(bootstrap, started, configuration);
+  deleteSignalsOnceUsed(configuration.directory, () => core.group(0), log);
   // An empty initial member may have lost its data, so it must never add itself under its old ID.
   if (transport !== null && !(bootstrap.isEmpty && meta.initialMembers !== "")) {
     autoJoin?.becomeMember(core, transport).catch(rejectStopped);
