@@ -109,6 +109,19 @@ suite("commands/lease-limit", (test) => {
     assert.is(node.run("DBSIZE", team), 0);
   });
 
+  test("Redisson's unlock succeeds although its latch outlasts the longest lease", () => {
+    const latch = "SET redisson_unlock_latch:{job}:7";
+    const [node, team] = limited();
+    node.run("SET job me PX 10", team);
+
+    assert.is(inScript(node, team, ["DEL job", `${latch} 1 PX 120000`]), null);
+    assert.is(node.run("EXISTS job", team), 0);
+    for (const line of [`${latch} 1`, `${latch} owner PX 120000`])
+      assert.match(node.text(line, team), /^LIMIT/);
+    const [old, oldTeam] = limited(FEATURES.finalLeases - 1);
+    assert.match(old.text(`${latch} 1 PX 120000`, oldTeam), /^LIMIT/);
+  });
+
   test("a script in a transaction may leave the TTL to a later command", () => {
     const [node, team] = limited();
     node.run("MULTI", team);

@@ -10,6 +10,7 @@ import {
   WRONG_TYPE,
 } from "../error-replies.ts";
 import { FEATURES } from "../feature-level.ts";
+import { isUnlockLatch } from "../locks/libraries/library-keys.ts";
 import { isNonString, lockOf } from "../locks/lock-facts.ts";
 import { isTenantDatabase } from "../namespace.ts";
 import type {
@@ -64,9 +65,11 @@ function leaseRefusal(
   if (!isTenantDatabase(operation.db)) return null;
   if (operation.expireMode === "keep" && item !== null) return null;
   const deadlineMs = writeDeadline(keyspace, operation, 0);
-  return operation.kind === "getex"
-    ? keyspace.leaseLimit.checkExpiry(operation, deadlineMs)
-    : keyspace.leaseLimit.check(operation, deadlineMs);
+  if (operation.kind === "getex") return keyspace.leaseLimit.checkExpiry(operation, deadlineMs);
+  // The latch is not a lock, and rejecting it would roll back a release.
+  const isLatch = deadlineMs !== 0 && isUnlockLatch(operation.key, operation.value);
+  if (isLatch && keyspace.level >= FEATURES.finalLeases) return null;
+  return keyspace.leaseLimit.check(operation, deadlineMs);
 }
 
 /** Returns the error if a tenant's limits forbid creating a key without a lease, which would be a permanent lock. */

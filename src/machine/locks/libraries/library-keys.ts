@@ -28,6 +28,11 @@ export function isHelperString(key: string, value: string, scriptKeys: readonly 
   return length > 1 && length <= 4 && scriptKeys.some((name) => COUNTER_CHANNEL.test(name));
 }
 
+/** True for the key with which Redisson recognises a repeated unlock. Its TTL is the sum of the client's timeouts. */
+export function isUnlockLatch(key: string, value: string): boolean {
+  return value.length === 1 && key.startsWith("redisson_unlock_latch:");
+}
+
 export function isHelperCollection(key: string): boolean {
   return HELPER_COLLECTION.test(key);
 }
