@@ -16,6 +16,7 @@ import {
 } from "../cluster/scaling.ts";
 import { scaleOutAndSplit } from "../cluster/split/splitting.ts";
 import { ManagedProcess, type SpawnOptions } from "../support/managed-process.ts";
+import { addManualTenant, MANUAL_LIMITS, withTenantPort } from "../support/manual-tenant.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
 import type { Program } from "../support/programs.ts";
 import { suite } from "../support/suite.ts";
@@ -99,6 +100,11 @@ export function language({ name, needs, install, runs }: Language): void {
           const passed = await runLibrary(run, cache);
           writeResult({ ...row, passed });
         });
+        if (mode !== "one address" || !run.what.includes("walk")) continue;
+        test(`${library} ${version}, as the manual's tenant: ${row.what}`, async () => {
+          await withLibraries();
+          await runAsTenant(run, cache);
+        });
       }
     },
     { timeoutMs: LIMIT_MS, needs },
@@ -163,6 +169,17 @@ async function runLibrary(run: LibraryRun, cache: string): Promise<number> {
     const passed = await passedOf(run, program);
     if (killed !== null) assert.ok(killed > 0, "it ended before a leader was killed");
     return passed;
+  });
+}
+
+async function runAsTenant(run: LibraryRun, cache: string): Promise<void> {
+  await withPaxlockCluster({ nodes: 1, args: run.args ?? [] }, async (cluster, scratch) => {
+    await addManualTenant(cluster);
+    await withTenantPort(cluster.clientPort(1), async (port) => {
+      const { env = process.env, ...program } = run.command({ cache, ports: [port], scratch });
+      const LEASE_LIMIT = /LEASE (\d+)/.exec(MANUAL_LIMITS)?.[1];
+      await passedOf(run, new ManagedProcess({ ...program, env: { ...env, LEASE_LIMIT } }));
+    });
   });
 }
 

@@ -19,6 +19,7 @@ import {
 import { surviveOutage } from "./outage.ts";
 import { balancedRecipes, nodeRecipes, otherRecipes, type Programs } from "./programs.ts";
 import { report, type Result } from "./recovery-table.ts";
+import { runAsTenant } from "./tenant.ts";
 
 /** Two health checks must fail, and a node that is cut off stays ready for as long as a failover may take. */
 const HAPROXY_MS = 6_000;
@@ -59,6 +60,10 @@ suite(
       await withTestbed(async (testbed) => {
         await playAll(testbed, await otherRecipes(testbed.scratch, testbed.ports));
       });
+    });
+
+    test("the Python, Go and Java recipes work within the manual's tenant limits", async () => {
+      await runAsTenant(otherRecipes);
     });
 
     test("a long outage leaves no lock taken", async () => {

@@ -71,6 +71,13 @@ export class Workload {
     return this.#problems.splice(0);
   }
 
+  /** Like {@link duringPlannedWork}, without the counters and semaphores that a tenant's LEASE limit forbids. */
+  async withLeasesOnly(work: () => Promise<unknown>): Promise<string[]> {
+    const lanes = this.#lanes.filter((lane) => !isCounted(lane));
+    await this.#during(work, lanes, async (lane) => this.#playStrictly(lane));
+    return this.#problems.splice(0);
+  }
+
   /** Returns the problems. Calls may fail and leave a lock to expire, but holders must still exclude each other. */
   async duringFault(fault: () => Promise<unknown>): Promise<string[]> {
     const lanes = this.#lanes.filter((lane) => !isCounted(lane));

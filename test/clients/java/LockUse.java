@@ -19,10 +19,13 @@ final class LockUse {
   /** A special lease value: the library renews the lock until its owner releases it. */
   static final long RENEWED = -1;
 
-  /** Longer than any step, so that only a release or a short lease admits the next owner. */
-  static final long LEASE_MS = 120_000;
+  /** The LEASE limit of the tenant that runs the steps, or null. */
+  static final String LEASE_LIMIT = System.getenv("LEASE_LIMIT");
 
-  private static final long WAIT_MS = 60_000;
+  /** Longer than any step, so that only a release or a short lease admits the next owner. */
+  static final long LEASE_MS = LEASE_LIMIT == null ? 120_000 : Long.parseLong(LEASE_LIMIT);
+
+  static final long WAIT_MS = LEASE_MS / 2;
   private static final long SHORT_LEASE_MS = 2_000;
 
   /** Longer than the lease of a lock that is not renewed, which is 30 s by default in Redisson. */

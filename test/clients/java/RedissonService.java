@@ -2,6 +2,7 @@ import static java.util.concurrent.TimeUnit.MILLISECONDS;
 
 import java.time.Duration;
 import java.util.Arrays;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.Callable;
@@ -65,14 +66,23 @@ final class RedissonService implements LockUse.Service {
   @Override
   public Map<String, LockUse.Locks> kinds() {
     if (clients.size() > 1) return Map.of("RedissonRedLock", lock(this::redLock));
-    return Map.of(
+    return allowed(Map.of(
         "RLock", lock(client::getLock),
         "fair lock", lock(client::getFairLock),
         "write lock", lock(name -> client.getReadWriteLock(name).writeLock()),
         "multi lock", lock(this::multiLock),
         "fenced lock", lock(client::getFencedLock),
         "spin lock", lock(client::getSpinLock),
-        "permit-expirable semaphore", name -> new Permit(client.getPermitExpirableSemaphore(name)));
+        "permit-expirable semaphore", name -> new Permit(client.getPermitExpirableSemaphore(name))));
+  }
+
+  /** A tenant's LEASE limit rejects the kinds that keep a counter without an expiry. */
+  private static <T> Map<String, T> allowed(Map<String, T> byName) {
+    Map<String, T> allowed = new HashMap<>(byName);
+    if (LockUse.LEASE_LIMIT != null) {
+      allowed.keySet().removeIf(name -> name.matches(".*(fenced|semaphore|latch).*"));
+    }
+    return allowed;
   }
 
   private RLock multiLock(String name) {
@@ -143,11 +153,11 @@ final class RedissonService implements LockUse.Service {
   public Map<String, Callable<Void>> ownSteps(LockUse.Service service) {
     if (clients.size() > 1) return Map.of();
     RedissonClient other = ((RedissonService) service).client;
-    return Map.of(
+    return allowed(Map.of(
         "read lock: readers share it, a writer waits for them", () -> share(other),
         "fenced lock: its tokens rise", () -> fence(other),
         "semaphore: gives as many permits as it has", () -> permit(other),
-        "count-down latch: opens at zero", () -> countDown(other));
+        "count-down latch: opens at zero", () -> countDown(other)));
   }
 
   private Void share(RedissonClient other) throws Exception {
@@ -158,7 +168,7 @@ final class RedissonService implements LockUse.Service {
     otherReader.unlock();
     LockUse.check(!writer.tryLock(), "a writer is refused while another reads");
     Future<Boolean> written =
-        LockUse.inBackground(() -> writer.tryLock(60_000, 120_000, MILLISECONDS));
+        LockUse.inBackground(() -> writer.tryLock(LockUse.WAIT_MS, LockUse.LEASE_MS, MILLISECONDS));
     Thread.sleep(500);
     reader.unlock();
     LockUse.check(written.get(), "the writer comes after the last reader");
