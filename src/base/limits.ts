@@ -605,7 +605,7 @@ export const OUTSIDE_HEAP_BYTES = 128 * 1024 * 1024;
 export const DATABASE_KEYS_MAX = 4 * 1024 * 1024;
 
 /**
- * Expired keys that one entry removes. Each takes about a microsecond, so an entry takes one or two milliseconds.
+ * Expired keys, fields or holders that one entry removes. Each takes about a microsecond, so an entry takes one or two milliseconds.
  * Even with eight groups and a million expired keys, no client waits 50 ms. The leader proposes more entries until
  * none are left.
  */
@@ -828,8 +828,9 @@ export const COLLECTION_HOLD_OVERHEAD_BYTES = 150;
 export const COLLECTION_RENEWALS_MAX = 100;
 
 /**
- * Lock events from one `FLUSHDB` or `FLUSHALL`, per database and group. One flush can free a million locks, so events
- * beyond the limit are dropped.
+ * Lock events from one `FLUSHDB` or `FLUSHALL`, or from the hashes and sorted sets that one log entry deletes, per
+ * database and group. One command can free a million locks, so events beyond the limit are dropped. Each deleted
+ * collection still reports its oldest holder, and the history records all its holders.
  */
 export const LOCK_FLUSH_EVENTS_MAX = 10_000;
 
@@ -1080,9 +1081,15 @@ export const TRANSACTION_REPLY_BYTES_MAX = 8 * 1024 * 1024;
 /**
  * Steps of a script or transaction, including the work of its commands. Other requests wait meanwhile. Here, a step of the
  * interpreter counts as 4, a small read as about 300, a small write as 500 to 900, and a returned element as 32.
- * Compilation, copied bytes and searched elements count too.
+ * Compilation, copied bytes and searched elements count too. An administrator can [raise it](../operations.md#raise-the-step-limit).
  */
 export const OPERATION_STEPS_MAX = 20_000_000;
+
+/**
+ * The highest value of `PAXOS.STEPLIMIT`. It covers the 45,000 commands that a script could call before feature level 13.
+ * The slowest script then takes over a second, and its undo journal must still fit in a small node.
+ */
+export const RAISED_OPERATION_STEPS_MAX = 4 * OPERATION_STEPS_MAX;
 
 /** Memory for one connection's `WATCH` keys. `EXEC` must replicate the name of every watched key. */
 export const WATCHED_BYTES_MAX = 1024 * 1024;
@@ -1098,7 +1105,8 @@ export const REQUEST_ARGUMENTS_MAX = 1024 * 1024;
  * Arguments of a write or script in a cluster of several nodes. The command is atomic, and a longer one could block the
  * leader until the others start an election.
  *
- * An MSET of this size takes about 400 ms.
+ * An MSET of this size takes about 400 ms, which is longer than the slowest script. The limit therefore does not rise
+ * with `PAXOS.STEPLIMIT`: twice as many arguments would exceed the default election timeout.
  */
 export const WRITE_ARGUMENTS_MAX = 200_000;
 

@@ -708,6 +708,14 @@ export const NO_BACKUP_BEFORE_RESTORE = errorReply(
 export const NO_RESTORE_YET = errorReply(
   "TRYAGAIN a restore needs all nodes of the new cluster to be running a release that supports it, with the upgrade confirmed and without --hold-feature-level",
 );
+export const NO_STEP_LIMIT_YET = errorReply(
+  "TRYAGAIN PAXOS.STEPLIMIT needs all nodes to be running a release that supports it, with the upgrade confirmed",
+);
+export function stepLimitCausesElections(timeoutMs: number): ErrorReply {
+  return errorReply(
+    `ERR a script with this many steps could cause an election; first restart all nodes with an --election-timeout of at least ${timeoutMs}ms`,
+  );
+}
 export const NOT_A_RESTORE_STEP = errorReply(
   "ERR invalid restore step; use paxlock restore of the same release as the server",
 );

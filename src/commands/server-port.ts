@@ -98,6 +98,8 @@ export interface ServerPort {
   readonly directory: string;
   /** Empty if the node was started without a configuration file. */
   readonly configFile: string;
+  /** This node's `--election-timeout`. */
+  readonly electionTimeoutMs: number;
   /** This node's `--requirepass`, or an empty string. */
   password(): string;
   /** Returns this node's copy of a user, or null. Records are immutable: changing a user replaces the record. */

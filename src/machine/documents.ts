@@ -24,6 +24,7 @@ const NAMES = [
   "counter-mark",
   "member-directories",
   "receipt-horizons",
+  "step-limit",
 ] as const;
 
 export type DocumentName = (typeof NAMES)[number];

@@ -5,7 +5,6 @@ import {
   LIST_ELEMENTS_MAX,
   LIST_SCANNED_MAX,
   NODE_ID_MAX,
-  OPERATION_STEPS_MAX,
   RECEIPT_STAMP_AHEAD_MS_MAX,
   RESTRICTED_SCRIPT_STEPS,
   SCRIPT_MESSAGES_BYTES_MAX,
@@ -102,9 +101,17 @@ export const TOO_MUCH_WORK = limitReply(
   "LIMIT the request is more work than its tenant's RATE allows at once; split it, read less, or use a simpler pattern",
 );
 
-export const TOO_MANY_STEPS = limitReply(
-  `LIMIT the script or transaction takes more than ${OPERATION_STEPS_MAX} steps with its commands, and has no effect; split it`,
-);
+export function tooManySteps(stepsMax: number): ErrorReply {
+  return limitReply(
+    `LIMIT the script or transaction takes more than ${stepsMax} steps with its commands, and has no effect; split it`,
+  );
+}
+
+export function namingStepLimit({ text }: ErrorReply, stepLimit: number): ErrorReply {
+  return limitReply(
+    `${text}; an administrator can raise the limit with PAXOS.STEPLIMIT, which is now ${stepLimit}`,
+  );
+}
 
 export const PATTERN_TOO_SLOW = limitReply(
   "LIMIT matching the pattern takes too many comparisons; use a simpler pattern, or scan fewer names at a time",

@@ -12,7 +12,6 @@ import {
   SCRIPT_BODY_NEEDED,
   scriptRolledBack,
   TOO_MANY_SCRIPTS,
-  TOO_MANY_STEPS,
   TOO_MUCH_WORK,
   WHOLE_KEYSPACE,
 } from "./error-replies.ts";
@@ -44,6 +43,7 @@ import { RunningScript } from "./running-script.ts";
 import type { Script, ScriptCache } from "./script-cache.ts";
 import { COMMON } from "./script-cache.ts";
 import type { MachineCommands, ScriptEngine, ScriptOutcome } from "./script/port.ts";
+import { stepLimitError, stepLimitOf } from "./step-limit.ts";
 import type { TenantWork } from "./tenant-work.ts";
 import { payerOf } from "./tenant-work.ts";
 import { executeTransaction } from "./transaction.ts";
@@ -158,7 +158,7 @@ export class Executor implements OperationHost {
   /** A script or transaction is atomic, so a slice cannot end inside it. */
   #withStepLimit(run: () => Reply): Reply {
     const { work, level } = this.keyspace;
-    if (level >= FEATURES.scriptFuel) work.limitTotalWithFuel();
+    if (level >= FEATURES.scriptFuel) work.limitTotalWithFuel(stepLimitOf(this.keyspace));
     else if (level >= FEATURES.operationSteps) work.limitTotal(OPERATION_STEPS_MAX);
     const reply = run();
     work.limitTotal(Infinity);
@@ -246,14 +246,16 @@ export class Executor implements OperationHost {
     keyspace.inScript = !reading;
     keyspace.scriptKeys = keys;
     keyspace.scriptArguments = args;
-    let outcome = this.#engine.run({ sha, body, keys, args, readOnly, level }, script);
+    const stepLimit = stepLimitOf(keyspace);
+    let outcome = this.#engine.run({ sha, body, keys, args, readOnly, level, stepLimit }, script);
     keyspace.inScript = false;
     keyspace.scriptKeys = NO_TEXTS;
     keyspace.scriptArguments = NO_TEXTS;
     // The script was already charged for the elements that its commands scanned.
     keyspace.scanned = 0;
     if (keyspace.work.isCutShort) outcome = { kind: "aborted", reply: TOO_MUCH_WORK };
-    else if (keyspace.work.isOverTotal) outcome = { kind: "aborted", reply: TOO_MANY_STEPS };
+    else if (keyspace.work.isOverTotal)
+      outcome = { kind: "aborted", reply: stepLimitError(keyspace) };
     else if (script.limitError !== null && !readOnly && level >= FEATURES.limitRollback) {
       outcome = { kind: "aborted", reply: scriptRolledBack(script.limitError) };
     }

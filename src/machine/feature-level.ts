@@ -230,6 +230,8 @@ export const FEATURES = {
   bulkEndings: 14,
   /** A tenant pays only for scripts that reach the step limit, see `tenant-work.ts`. RATE no longer counts steps. */
   restrictedScripts: 14,
+  /** PAXOS.STEPLIMIT raises the step limit of scripts and transactions, and the limit's errors name that command. */
+  stepLimit: 14,
 } as const;
 
 /** The highest feature level that this build supports. */

@@ -8,7 +8,6 @@ import { isLimitError, OK } from "../base/reply.ts";
 import {
   FOREIGN_KEY,
   NOT_FROM_SCRIPT,
-  TOO_MANY_STEPS,
   TOO_MUCH_WORK,
   WHOLE_KEYSPACE,
   WRITE_IN_READ_ONLY_SCRIPT,
@@ -28,6 +27,7 @@ import type { MessageBudget } from "./message-budget.ts";
 import { closedError } from "./restore/closed-error.ts";
 import { EVERY_SLOT } from "./results.ts";
 import type { DirectCommands, ScriptHost } from "./script/port.ts";
+import { stepLimitError } from "./step-limit.ts";
 
 export class RunningScript implements ScriptHost, DirectCommands {
   readonly #keyspace: Keyspace;
@@ -107,7 +107,7 @@ export class RunningScript implements ScriptHost, DirectCommands {
     this.#keyspace.scanned = 0;
     this.#keyspace.work.require(commandSteps(args));
     if (this.#keyspace.work.isCutShort) return TOO_MUCH_WORK;
-    if (this.#keyspace.work.isOverTotal) return TOO_MANY_STEPS;
+    if (this.#keyspace.work.isOverTotal) return stepLimitError(this.#keyspace);
     const command = this.#host.commands.parse(args, this.#db, this.#keyspace.level, this.#access);
     switch (command.kind) {
       case "reply":

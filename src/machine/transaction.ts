@@ -7,7 +7,6 @@ import {
   NOT_READ_IN_TRANSACTION,
   NOT_TOLD_IN_TRANSACTION,
   execRefused,
-  TOO_MANY_STEPS,
   TOO_MUCH_WORK,
 } from "./error-replies.ts";
 import { versionOf } from "./keyspace/key-operations.ts";
@@ -16,6 +15,7 @@ import { SCANNED_STEPS } from "./keyspace/work-counter.ts";
 import type { Operation, TransactionOperation, WatchedKey } from "./operation.ts";
 import { isWrite, operationKeys } from "./operations/table.ts";
 import { replyBytes } from "./reply-content.ts";
+import { stepLimitError } from "./step-limit.ts";
 
 /**
  * Returns the replies of all operations, or nil without running any if a watched key has changed.
@@ -49,7 +49,8 @@ export function executeTransaction(
     if (canRollBack && isLimitError(reply)) return execRefused(reply);
     const mayGoOn = keyspace.work.take(SCANNED_STEPS * keyspace.scanned);
     keyspace.scanned = 0;
-    if (!mayGoOn) return execRefused(keyspace.work.isCutShort ? TOO_MUCH_WORK : TOO_MANY_STEPS);
+    if (!mayGoOn)
+      return execRefused(keyspace.work.isCutShort ? TOO_MUCH_WORK : stepLimitError(keyspace));
     const bytes = replyBytes(reply, room);
     if (bytes > room) {
       isFull = true;

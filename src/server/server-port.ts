@@ -205,6 +205,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     port,
     directory: configuration.directory,
     configFile: configuration.configFile,
+    electionTimeoutMs: configuration.electionTicksMin * configuration.tickMs,
     password: () => settings.values.password,
     user: (name) => server.user(name),
     usersState: (user) => server.usersState(user),

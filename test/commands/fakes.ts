@@ -224,6 +224,7 @@ export function fakeServer(
     port: 6379,
     directory: "paxlock-data",
     configFile: "",
+    electionTimeoutMs: 600,
     password: () => "",
     usersState: () => "confirmed",
     recovery: () => null,

@@ -111,8 +111,8 @@ suite("commands/table", (test) => {
   test("each command defines exactly one of run, parse and plan, unless it has only subcommands", () => {
     for (const spec of everySpec) {
       // These commands have both `run` and a plan. WATCH stores the result of its run, and LOCK.TICKET runs to
-      // find a key. ACL and TENANT run in specific groups, regardless of keys.
-      const isPlanned = /^(watch$|lock\.ticket$|acl\||tenant\|)/.test(spec.name);
+      // find a key. ACL, TENANT and PAXOS.STEPLIMIT run in specific groups, regardless of keys.
+      const isPlanned = /^(watch$|lock\.ticket$|acl\||tenant\||paxos\.steplimit$)/.test(spec.name);
       const plan = isPlanned && spec.run !== undefined ? undefined : spec.plan;
       const ways = [spec.run, spec.parse, plan].filter((way) => way !== undefined).length;
       assert.is(ways, spec.subcommands !== undefined && spec.arity === -2 ? 0 : 1, spec.name);

@@ -1,14 +1,17 @@
 /** The work of a script's commands, and of a transaction's scripts, counts against one limit. */
 // runner: slow
 import * as assert from "uvu/assert";
+import { OPERATION_STEPS_MAX } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
-import { execRefused, PATTERN_TOO_SLOW, TOO_MANY_STEPS } from "../../src/machine/error-replies.ts";
+import { execRefused, PATTERN_TOO_SLOW, tooManySteps } from "../../src/machine/error-replies.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { localEntry } from "../machine/machine-fixture.ts";
 import { suite } from "../support/suite.ts";
 import { newEngine, ScriptNode, shaOf } from "./script-fixture.ts";
+
+const TOO_MANY_STEPS = tooManySteps(OPERATION_STEPS_MAX);
 
 function script(body: string): Operation {
   return { kind: "eval", db: 0, sha: shaOf(body), body, keys: [], args: [], readOnly: false };

@@ -12,6 +12,7 @@ import { replicasSpec } from "./paxos-replicas.ts";
 import { restoreSpec } from "./paxos-restore.ts";
 import { splitSpec } from "./paxos-split.ts";
 import { statusSpecs } from "./paxos-status.ts";
+import { stepLimitSpec } from "./paxos-step-limit.ts";
 import { upgradeSpec } from "./paxos-upgrade.ts";
 import { verifySpec } from "./paxos-verify.ts";
 
@@ -28,6 +29,7 @@ export const ADMIN_COMMANDS: readonly AdminSpec[] = [
   restoreSpec,
   splitSpec,
   ...statusSpecs,
+  stepLimitSpec,
   upgradeSpec,
   verifySpec,
 ];

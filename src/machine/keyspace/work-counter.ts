@@ -2,7 +2,7 @@
  * Counts the steps of the running operation: those that its tenant pays for (`machine/tenant-work.ts`), and the total of
  * a script or transaction. The counter is not stored.
  */
-import { OPERATION_STEPS_MAX, SCRIPT_IMAGES_BYTES_MAX } from "../../base/limits.ts";
+import { SCRIPT_IMAGES_BYTES_MAX } from "../../base/limits.ts";
 import { REMOVALS_MAX } from "./deleted-entries.ts";
 import type { MatchBudget } from "./glob.ts";
 
@@ -112,14 +112,14 @@ export class WorkCounter implements MatchBudget {
   }
 
   /** A tenant with a low RATE has a lower total. */
-  limitTotalWithFuel(): void {
+  limitTotalWithFuel(totalMax: number): void {
     const forTenant =
       (this.#isForDebtor ? INTERPRETER_STEPS : TENANT_TOTAL_FACTOR) * this.#stepsMax;
-    this.limitTotal(Math.min(forTenant, OPERATION_STEPS_MAX));
+    this.limitTotal(Math.min(forTenant, totalMax));
     this.#hasFuel = true;
     this.#totalMax = this.#totalLeft;
     this.#freePreparation = FREE_PREPARATION_STEPS;
-    this.#isTenantTotal = forTenant < OPERATION_STEPS_MAX;
+    this.#isTenantTotal = forTenant < totalMax;
   }
 
   limitTotal(stepsMax: number): void {

@@ -23,6 +23,7 @@ import type { Keyspace } from "../keyspace/keyspace.ts";
 import { fenceForPacket } from "../keyspace/redlock-votes.ts";
 import type { Operation, OperationOf } from "../operation.ts";
 import { exportReceipts } from "../receipts/moved-receipts.ts";
+import { raisedStepLimit } from "../step-limit.ts";
 import { findTenant, tenantNames } from "../tenants.ts";
 import type { Ownership } from "./ownership.ts";
 import type { Packet } from "./packet.ts";
@@ -182,6 +183,7 @@ function leave(keyspace: Keyspace, step: Leave): Reply {
     voteFence: fenceForPacket(keyspace),
     redlockQuorum: keyspace.votes.quorum || undefined,
     history: keyspace.history.version === 0 ? undefined : keyspace.history.settings,
+    stepLimit: raisedStepLimit(keyspace),
     holds: keyspace.restoreState.freezesOf(slots),
     receipts: exportReceipts(keyspace, slots, Math.min(room, RECEIPTS_MOVED_BYTES_MAX)),
     tenants: tenantNames(keyspace).map(

@@ -75,6 +75,8 @@ export interface PacketHead {
    * its leader has configured it.
    */
   readonly history?: HistorySettings | undefined;
+  /** The source group's step limit, see `step-limit.ts`. Absent unless it is raised. */
+  readonly stepLimit?: number | undefined;
   /** The write freezes on the moved slots after a restore or abandon [R1]. Absent if there are none. */
   readonly holds?: readonly MovedFreeze[] | undefined;
   /** The receipts and horizons of the moved slots [S1]. Absent if there are none. */

@@ -15,6 +15,7 @@ import { bindAllToLongest, mergeSession } from "../locks/sessions.ts";
 import { ticketNumber } from "../locks/tickets/ticket-id.ts";
 import { isRedlockDatabase } from "../namespace.ts";
 import { importReceipts } from "../receipts/moved-receipts.ts";
+import { setStepLimit } from "../step-limit.ts";
 import { removeTenant, tenantNames, writeTenant } from "../tenants.ts";
 import type { Packet, PacketRow } from "./packet.ts";
 
@@ -23,7 +24,10 @@ const ROUNDING_MS = 1;
 
 export function importPacket(keyspace: Keyspace, packet: Packet): void {
   const { ownership, votes } = keyspace;
-  if (ownership.slots.size === 0 && ownership.group !== 0) replaceTenants(keyspace, packet);
+  if (ownership.slots.size === 0 && ownership.group !== 0) {
+    replaceTenants(keyspace, packet);
+    setStepLimit(keyspace, packet.stepLimit);
+  }
   keyspace.advanceCountersPast(packet);
   // Without a quorum, the Redlock locks that arrive would not end with their votes.
   if (votes.quorum === 0) votes.setQuorum(packet.redlockQuorum ?? 0);

@@ -5,6 +5,9 @@ import type { LuaFuel } from "./lua-module.ts";
 /** The interpreter's fuel per step. */
 const STEP_FUEL = 192;
 
+/** The fuel is a 32-bit integer, so a raised step limit gives the interpreter at most this many steps. */
+const FUEL_STEPS_MAX = 11_000_000;
+
 /** Work in TypeScript is taken from the interpreter's fuel in portions, because that needs a call. */
 const UNSETTLED_STEPS_MAX = 256;
 
@@ -25,8 +28,8 @@ export class LuaMeter {
 
   /** `stepsLeft` is what remains for the whole operation. */
   begin(stepsMax: number, stepsLeft = Infinity): void {
-    this.#available = Math.max(0, Math.min(stepsMax, stepsLeft));
-    this.stepsMax = stepsMax;
+    this.stepsMax = Math.min(stepsMax, FUEL_STEPS_MAX);
+    this.#available = Math.max(0, Math.min(this.stepsMax, stepsLeft));
     this.#steps = 0;
     this.#fuel?.setFuel(this.#available * STEP_FUEL);
   }

@@ -11,12 +11,13 @@
 import { assert, present } from "../../base/assert.ts";
 import { cText } from "../../base/bytes.ts";
 import {
+  OPERATION_STEPS_MAX,
   SCRIPT_ALLOCATED_BYTES_MAX,
   SCRIPT_IMAGES_BYTES_MAX,
   SCRIPT_STEPS_MAX,
 } from "../../base/limits.ts";
 import { errorReply, type Reply } from "../../base/reply.ts";
-import { NO_ERROR_TEXT, scriptFailed, scriptPastBound } from "../error-replies.ts";
+import { namingStepLimit, NO_ERROR_TEXT, scriptFailed, scriptPastBound } from "../error-replies.ts";
 import { FEATURES } from "../feature-level.ts";
 import {
   COPIED_STEP_BYTES,
@@ -97,6 +98,7 @@ export interface LuaRun {
   readonly keys: readonly string[];
   readonly args: readonly string[];
   readonly level: number;
+  readonly stepLimit?: number;
 }
 
 /**
@@ -208,14 +210,16 @@ export class LuaVm {
       this.#instance.hideNanSign(run.level >= FEATURES.portableNan);
     this.#context.level = run.level;
     this.#reply = null;
-    const ended = this.#guard(image, host, this.#execute);
+    const { stepLimit = OPERATION_STEPS_MAX } = run;
+    const limit = Math.ceil((SCRIPT_STEPS_MAX * stepLimit) / OPERATION_STEPS_MAX);
+    const ended = this.#guard(image, host, this.#execute, limit);
     this.#run = null;
     const reply = this.#reply;
     this.#reply = null;
     const stepsMax = host.tenantStepsMax ?? null;
     const { steps } = this.#context.meter;
     if (this.#context.isMetered) {
-      host.spent?.(ended === "done" ? steps : (stepsMax ?? SCRIPT_STEPS_MAX));
+      host.spent?.(ended === "done" ? steps : (stepsMax ?? limit));
     } else if (stepsMax !== null) {
       const allocated = this.#instance.allocatedBytes() - withheldBytes(host);
       // Where a script traps depends on the node's stack, so every aborted script has the same cost.
@@ -226,13 +230,20 @@ export class LuaVm {
     }
     if (ended === "done") return { kind: "done", reply };
     const bound = this.#breach(ended) + (stepsMax === null ? "" : " at the RATE of its tenant");
-    return { kind: "aborted", reply: scriptPastBound(run.sha, bound) };
+    const error = scriptPastBound(run.sha, bound);
+    const isRaisable = run.level >= FEATURES.stepLimit && bound === this.#context.stepLimit;
+    return { kind: "aborted", reply: isRaisable ? namingStepLimit(error, stepLimit) : error };
   }
 
-  #guard(image: LuaImage, host: ScriptHost | null, work: () => void): GuardResult {
+  #guard(
+    image: LuaImage,
+    host: ScriptHost | null,
+    work: () => void,
+    stepsMax = SCRIPT_STEPS_MAX,
+  ): GuardResult {
     this.#instance.restore(image);
     this.#instance.setAllocatedBytes(this.#context.isMetered ? 0 : withheldBytes(host));
-    this.#context.begin(host, host?.tenantStepsMax ?? SCRIPT_STEPS_MAX);
+    this.#context.begin(host, host?.tenantStepsMax ?? stepsMax);
     this.#restoredBytes = image.bytes - this.#blank.bytes;
     const ended = this.#instance.guard(work);
     this.#context.host = null;

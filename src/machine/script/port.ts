@@ -67,6 +67,8 @@ export interface ScriptRun {
   readonly readOnly: boolean;
   /** The feature level, which decides how commands and errors behave, see `feature-level.ts`. */
   readonly level: number;
+  /** The step limit of the whole operation, see `step-limit.ts`. The interpreter gets a fixed part of it. */
+  readonly stepLimit?: number;
 }
 
 /** Runs Lua 5.1 scripts. The outcome must depend only on the script, its arguments and the host's replies. */

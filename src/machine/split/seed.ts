@@ -16,6 +16,7 @@ import type { OwnershipFacts } from "../moves/ownership.ts";
 import type { OperationHost } from "../operations/definition.ts";
 import type { Script } from "../script-cache.ts";
 import { COMMON } from "../script-cache.ts";
+import { raisedStepLimit, setStepLimit } from "../step-limit.ts";
 import { findTenant, tenantNames, writeTenant } from "../tenants.ts";
 import { findUser, userNames, writeUser } from "../users.ts";
 import { foreignNameError } from "./rules.ts";
@@ -44,6 +45,8 @@ interface Seed {
   readonly scripts: readonly Pick<Script, "sha" | "body" | "owner">[];
   /** The document `history-options`, if there is one. */
   readonly history?: string | undefined;
+  /** Absent unless the limit is raised. */
+  readonly stepLimit?: number | undefined;
 }
 
 /**
@@ -60,6 +63,7 @@ export function encodeSeed(
     ...{ index: keyspace.events.index + SPLIT_INDEX_GAP, level, nowMs, wallMs, members, map },
     ownership: keyspace.ownership.facts,
     history: keyspace.documents.get("history-options") || undefined,
+    stepLimit: raisedStepLimit(keyspace),
     counters: { tokenEpoch, tokenCounter, nextRow },
     tenants: tenantNames(keyspace)
       .filter((name) => foreignNameError(map, "tenant", name) === null)
@@ -92,6 +96,7 @@ export function applySeed(keyspace: Keyspace, text: string, host: OperationHost)
     const cluster = seed.map.origin?.cluster ?? "";
     documents.set("history-options", historyAfterSplit(seed.history, cluster, seed.index));
   }
+  setStepLimit(keyspace, seed.stepLimit);
   ownership.change(level, seed.ownership, KeySlots.NONE);
   for (const [name, fields] of seed.tenants) writeTenant(keyspace, name, new Map(fields));
   for (const [name, fields] of seed.users) writeUser(keyspace, name, new Map(fields));
