@@ -112,7 +112,7 @@ export function payerOf(operation: Operation): number | null {
 
 function tagOf(operation: Operation): number {
   if (operation.kind !== "eval") return TRANSACTIONS_TAG;
-  return TRANSACTIONS_TAG - 1 - (Number.parseInt(operation.sha.slice(0, TAG_DIGITS), 16) || 0);
+  return TRANSACTIONS_TAG - 1 - (Number(`0x${operation.sha.slice(0, TAG_DIGITS)}`) || 0);
 }
 
 /** Returns how long a script stays restricted. A tenant with too many runaway scripts has all its scripts restricted. */

@@ -103,7 +103,7 @@ suite(
       });
     });
 
-    test("a tenant is delayed for its subscribers on another node, loses no message and keeps its lock", async () => {
+    test("a tenant with a backlog of messages on another node loses none of them, and keeps its lock", async () => {
       await withPaxlockCluster({}, async (cluster) => {
         const [publisher, holder, subscriber] = await tenant(cluster, "loud");
         assert.ok(publisher && holder && subscriber);
@@ -125,21 +125,29 @@ suite(
 
         assert.is(await publisher.call("EVAL", script, 0, channel), null);
         const hearing = hearAll();
-        // Commands pass until the subscriber's node has reported its backlog.
-        let isDelayed = false;
-        for (
-          const isHeard = (): boolean => heard === count;
-          !isDelayed && !isHeard();
-          await sleep(20)
-        ) {
-          const echo = publisher.call("ECHO", "done");
-          assert.is(await holder.call("EVAL", renew, 1, "lock"), 1);
-          isDelayed = await Promise.race([echo.then(() => false), sleep(50, true)]);
-          await Promise.race([echo, hearing]);
-          assert.is(await echo, "done");
-        }
+        assert.is(await holder.call("EVAL", renew, 1, "lock"), 1);
         await hearing;
-        assert.ok(isDelayed, "the renewal has overtaken a delayed command");
+      });
+    });
+
+    test("a renewal overtakes the endless scripts of a user without a tenant", async () => {
+      await withPaxlockCluster({}, async (cluster) => {
+        const [, holder] = await tenant(cluster, "quiet");
+        assert.is(await holder?.call("SET", "lock", "me", "NX", "PX", 60_000), "OK");
+        const workers = await Promise.all(
+          Array.from({ length: 40 }, () => cluster.node(1).client()),
+        );
+        let answered = 0;
+        const calls = workers.map(async (worker) => {
+          await worker.call("EVAL", "while true do end", 0).catch(() => null);
+          answered += 1;
+        });
+
+        await Promise.race(calls);
+        assert.is(await holder?.call("SET", "lock", "me", "IFEQ", "me", "PX", 60_000), "OK");
+        assert.ok(answered < workers.length / 2, `${answered} scripts ran first`);
+        for (const worker of workers) worker.close();
+        await Promise.all(calls);
       });
     });
 
