@@ -29,6 +29,7 @@ export interface StateOptions {
   readonly limits?: {
     readonly expiredPerEntryMax?: number;
     readonly databaseKeysMax?: number;
+    readonly receiptKeptMs?: Millis;
     readonly replyWindow?: ReplyWindowLimits;
   };
 }
@@ -57,6 +58,7 @@ export class MachineState {
       stateBytesMax,
       group,
       groups,
+      receiptKeptMs: limits.receiptKeptMs,
     });
     // A group created after bootstrap starts at the feature level for slot moves, which all nodes supported when
     // it was created. It can then accept slots even while a node is down.

@@ -29,15 +29,18 @@ export interface MachineParts {
   readonly groups: number;
   readonly scripts: ScriptEngine;
   readonly commands: MachineCommands;
+  /** Lower limits, for tests. */
+  readonly limits?: MachineOptions["limits"];
 }
 
 /** Creates an empty state machine, for a new group or for loading a snapshot. */
 export function newMachine(parts: MachineParts, id: GroupId): Machine {
-  const { featureLevel = FEATURE_LEVEL, groups, scripts, commands } = parts;
+  const { featureLevel = FEATURE_LEVEL, groups, scripts, commands, limits = {} } = parts;
   return new Machine({
     featureLevel,
     scripts,
     commands,
+    limits,
     group: id,
     groups,
     stateBytesMax: groupStateBytesMax(groups),

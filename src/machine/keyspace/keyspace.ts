@@ -138,6 +138,7 @@ export class Keyspace implements KeyspacePort {
       readonly stateBytesMax: number;
       readonly group: GroupId;
       readonly groups: number;
+      readonly receiptKeptMs?: Millis | undefined;
     },
   ) {
     this.#rows = rows;
@@ -158,7 +159,7 @@ export class Keyspace implements KeyspacePort {
     });
     this.history = new Outbox(rows, this);
     this.ownership = new Ownership(this.documents, options.group, options.groups);
-    this.receipts = new ReceiptTable(rows, this.documents);
+    this.receipts = new ReceiptTable(rows, this.documents, options.receiptKeptMs);
     this.locks = new LockTable(rows, this);
     this.collections = new CollectionLocks(this, this.locks.notifier);
     this.#tokens.epoch = options.tokenEpoch;

@@ -38,6 +38,7 @@ export class ReceiptTable {
   /** The leader's stamp clock in the current entry. */
   stampMs: WallMillis = 0;
   readonly #rows: RowLedger;
+  readonly #keptMs: Millis;
   readonly #users = new Map<string, UserReceipts>();
   #bytes = 0;
   /** The next checkpoint writes the receipts with a higher row ID. */
@@ -45,7 +46,8 @@ export class ReceiptTable {
   #dirtySize = 0;
   #highestStampMs: WallMillis = 0;
 
-  constructor(rows: RowLedger, documents: Documents) {
+  constructor(rows: RowLedger, documents: Documents, keptMs: Millis = RECEIPT_KEPT_MS) {
+    this.#keptMs = keptMs;
     this.#rows = rows;
     this.horizons = new Horizons(documents);
   }
@@ -97,7 +99,7 @@ export class ReceiptTable {
     this.all.visitAfter(
       0,
       (receipt) =>
-        clock.nowMs - receipt.ranMs > RECEIPT_KEPT_MS && due.push(receipt) < EXPIRED_PER_ENTRY_MAX,
+        clock.nowMs - receipt.ranMs > this.#keptMs && due.push(receipt) < EXPIRED_PER_ENTRY_MAX,
     );
     if (due.length > 0) this.#forget(due);
   }
