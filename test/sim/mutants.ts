@@ -75,6 +75,9 @@ const MISHAPS = ["--recovery=mishaps", "--faults=none"] as const;
 /** Runs in which programs use `paxlock/client`. */
 const CLIENTS = ["--real-clients"] as const;
 
+/** Small runs in which streams send their commands through several nodes. */
+const RESENDS = ["--resends", "--short", "--clients=1", "--element-clients=0"] as const;
+
 export const MUTANTS: readonly Mutant[] = [
   {
     title: "a late shared request of the client downgrades its lock",
@@ -1618,5 +1621,82 @@ export const MUTANTS: readonly Mutant[] = [
     find: "?? 0) < RESERVED_MS) return true;",
     replace: "?? 0) < 0) return true;",
     scenario: { file: "sim/fair-queue.long.ts", title: "failed group" },
+  },
+  {
+    title: "a named write runs again although it has a receipt [S1]",
+    file: "machine/receipts/named-commands.ts",
+    find: "if (earlier !== undefined) return earlier;",
+    replace: "",
+    flags: RESENDS,
+  },
+  {
+    title: "an expired receipt raises no horizon [S1]",
+    file: "machine/receipts/receipt-table.ts",
+    find: "this.horizons.raiseUsers(receipts.map(({ user, stamp }) => [user, stamp]));",
+    replace: "",
+    flags: RESENDS,
+  },
+  {
+    title: "receipts stay behind when their slots move [S1]",
+    file: "machine/receipts/moved-receipts.ts",
+    find: "if (parts.some((part) => part.marks === marks)) continue;",
+    replace: "continue;",
+    flags: [...RESENDS, "--moves"],
+  },
+  {
+    title: "horizons stay behind when slots move [S1]",
+    file: "machine/receipts/moved-receipts.ts",
+    find: "table.horizons.merge(moved.horizons);",
+    replace: "",
+    flags: [...RESENDS, "--moves"],
+  },
+  {
+    title: "a restarted replica forgets its horizons [S1]",
+    file: "machine/checkpoints.ts",
+    find: "keyspace.receipts.horizons.restored();",
+    replace: "",
+    flags: RESENDS,
+  },
+  {
+    title: "the slots of an abandoned group get no horizon [S1]",
+    file: "machine/abandon/steps.ts",
+    find: "if (level >= FEATURES.receipts) {",
+    replace: "if (false) {",
+    flags: [...ABANDON, "--resends"],
+  },
+  {
+    title: "a release also drops the receipts of resent commands [S2]",
+    file: "machine/receipts/receipt-table.ts",
+    find: "const start = firstAfter(receipts, releaseAfter);",
+    replace: "const start = 0;",
+    flags: RESENDS,
+  },
+  {
+    title: "a resent write gets a rejection that is not stored [S3]",
+    file: "router/resends.ts",
+    find: "return mayHaveFailed(reply) ? rejectionOfWrite(context, reply) : reply;",
+    replace: "return reply;",
+    flags: RESENDS,
+  },
+  {
+    title: "a write runs after a later write of its stream [S4]",
+    file: "machine/receipts/named-commands.ts",
+    find: "isOvertaken(known, name, marks) ? errors.OVERTAKEN : host.execute(operation)",
+    replace: "host.execute(operation)",
+    flags: RESENDS,
+  },
+  {
+    title: "a resent read sees a later write of its stream [S4]",
+    file: "router/router.ts",
+    find: "inStreamOrder(request.context, operation)",
+    replace: "operation",
+    flags: RESENDS,
+  },
+  {
+    title: "a node withdraws a named grant that another node has delivered",
+    file: "router/lock-request.ts",
+    find: "    if (this.name !== null) return;\n",
+    replace: "",
+    flags: RESENDS,
   },
 ];

@@ -115,7 +115,10 @@ function builtEvents(machine: Machine): readonly GroupEvent[] {
 }
 
 function executed(entry: Entry, replies: readonly Reply[]): Entry {
-  const operations = entry.operations.map((one, at) => asExecuted(one, replies[at]));
+  // A named operation may have been answered from its receipt. The streams check these operations themselves.
+  const operations = entry.operations.map((one, at) =>
+    entry.names?.[at] === undefined ? asExecuted(one, replies[at]) : NO_OP,
+  );
   return operations.every((one, at) => one === entry.operations[at])
     ? entry
     : { ...entry, operations };

@@ -75,6 +75,8 @@ export const USAGE = `npm run sim -- [flags]
   --collections      clients keep locks in hashes and sorted sets
   --fields           clients keep locks in hash fields with their own TTLs
   --numbered         lock clients number their requests, and some arrive late
+  --resends          streams send the same commands through several nodes, as in an eighth of all
+                     runs without flags
   --preference       an operator changes the leader preference, and handovers last
   --history          nodes export their history to two sinks that fail
   --damage           running nodes find their files damaged, and rewrite them
@@ -137,6 +139,7 @@ export function readFlags(args: readonly string[]): Flags | string {
         collections: { type: "boolean" },
         fields: { type: "boolean" },
         numbered: { type: "boolean" },
+        resends: { type: "boolean" },
         preference: { type: "boolean" },
         history: { type: "boolean" },
         damage: { type: "boolean" },
@@ -213,6 +216,7 @@ class Reader {
       "collections",
       "fields",
       "numbered",
+      "resends",
       "short",
     ] as const) {
       if (this.#values[flag] !== true) continue;

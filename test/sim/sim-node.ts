@@ -481,8 +481,9 @@ export class SimNode {
   }
 
   #machineParts(): MachineParts {
-    const { groups } = this.#world.cluster.swarm;
+    const { groups, receiptKeptMs } = this.#world.cluster.swarm;
     return {
+      limits: { receiptKeptMs },
       featureLevel: this.#featureLevel,
       groups,
       scripts: nativeScripts,

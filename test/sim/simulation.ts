@@ -49,6 +49,7 @@ import { MovesStick } from "./checkers/moves-stick.ts";
 import { OneLease } from "./checkers/one-lease.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import { newMachine } from "../../src/node/recovery.ts";
+import { ResendRun } from "./resends/resend-run.ts";
 import { nativeScripts } from "./script-engine.ts";
 import { WholeEntries } from "./whole-entries.ts";
 import { countEarlyAnswers } from "./early-answers.ts";
@@ -156,6 +157,7 @@ export class Simulation implements World, FaultyWorld {
   readonly #soleClient: SoleClient;
   readonly #tenantClient: TenantClient;
   readonly #redlock: RedlockClients;
+  readonly #resends: ResendRun;
   readonly historyRun: HistoryRun | null;
   readonly #operator: Operator;
   /** Null in a run without placement. */
@@ -194,6 +196,7 @@ export class Simulation implements World, FaultyWorld {
       {
         featureLevel: Infinity,
         groups: this.swarm.groups,
+        limits: { receiptKeptMs: this.swarm.receiptKeptMs },
         scripts: nativeScripts,
         commands: machineCommands,
       },
@@ -328,7 +331,9 @@ export class Simulation implements World, FaultyWorld {
     this.#soleClient = new SoleClient(this, this.#root.split("sole client"));
     this.#tenantClient = new TenantClient(this, this.#root.split("tenant client"));
     this.#redlock = new RedlockClients(this, this.#root.split("redlock"), this.#injector);
+    this.#resends = new ResendRun(this, this.#root.split("resends"));
     const inUse = [
+      ...Array.from({ length: 4 }, () => this.#resends.keys).flat(),
       ...Array.from({ length: 8 }, () => collectionLocksOf(swarm).map(({ key }) => key)).flat(),
       ...(swarm.paced ? Array.from({ length: 40 }, () => CROWD_TAG) : []),
       ...(swarm.redlock ? Array.from({ length: 8 }, () => REDLOCK_KEYS).flat() : []),
@@ -468,6 +473,7 @@ export class Simulation implements World, FaultyWorld {
     }
     if (this.swarm.moves || this.swarm.scripts) this.#soleClient.start();
     if (this.swarm.redlock) this.#redlock.start();
+    this.#resends.start();
     const preference = new PreferenceRun(this, this.#root.split("preference"));
     if (this.swarm.preference) preference.start();
     if (this.swarm.moves) this.#operator.start();
@@ -489,11 +495,13 @@ export class Simulation implements World, FaultyWorld {
     crowd.stopped = true;
     preference.isStopped = true;
     this.#redlock.stopped = true;
+    this.#resends.stop();
     this.#operator.stop();
     this.#placement?.stop();
     this.#awaitRest();
     this.clients.readEverything();
     this.#awaitRest();
+    this.#resends.check();
     this.#split?.inspect();
     if (this.swarm.preference) preference.finish();
     this.#endSessions();
@@ -938,6 +946,7 @@ export class Simulation implements World, FaultyWorld {
     if (pending > 0) return `${pending} calls of clients of locks have no answer`;
     if (this.elementClients.pending > 0) return "clients of elements have no answer";
     if (this.#soleClient.pending) return "the client with a database of its own has no answer";
+    if (this.#resends.isBusy) return "streams have commands without an answer";
     const busy = this.#injector.unrest() ?? this.#split?.unrest() ?? null;
     if (busy !== null) return busy;
     for (let group = 0; group < this.#groups; group += 1) {

@@ -103,6 +103,10 @@ export interface Swarm {
   readonly numbered: boolean;
   /** The client with a database of its own also sends scripts that use keys which they do not declare. */
   readonly scripts: boolean;
+  /** Streams of agents send their commands through several nodes, see `resends/resend-run.ts`. */
+  readonly resends: boolean;
+  /** How long groups keep a receipt. The real time is longer than a run. */
+  readonly receiptKeptMs: number;
   /** Makes the run small, for long series; see {@link shortened}. */
   readonly short: boolean;
   /** The average time between two requests of the operator who moves slots, in milliseconds. */
@@ -178,6 +182,9 @@ export const PLACED_NODES_MAX = 9;
 /** One in this many runs with placement has a split. It costs several times as much as the others. */
 const SPLIT_ODDS = 32;
 
+/** One in this many runs without flags has streams that resend. */
+const RESEND_ODDS = 8;
+
 /** Room for a few of the filler's values in each group. */
 export const SMALL_NODE_BYTES = 1_500_000;
 
@@ -209,6 +216,14 @@ export function zoneOfNode({ zones }: Pick<Swarm, "zones">, node: number): strin
 }
 
 export function drawSwarm(random: Prng, given: Partial<Swarm>): Swarm {
+  const swarm = drawCluster(random, given);
+  // Only the default mix draws this, so that a seed with flags keeps its run. Streams expect their writes to fit.
+  const mayDraw = Object.keys(given).length === 0 && swarm.nodeBytesMax === 0;
+  const isDrawn = mayDraw && random.split("resends").chance(1, RESEND_ODDS);
+  return isDrawn ? { ...swarm, resends: true } : swarm;
+}
+
+function drawCluster(random: Prng, given: Partial<Swarm>): Swarm {
   const placing = random.split("remote");
   // Named seeds and planted bugs specify `moves`, so this draw does not change them.
   const isFree = [given.moves, given.nodes, given.groups, given.emptyDisks, given.redlock].every(
@@ -374,6 +389,8 @@ function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
     collections: false,
     fields: false,
     numbered: false,
+    resends: false,
+    receiptKeptMs: random.split("receipts").pick([100, 500, 30_000]),
     short: false,
     moveEveryMs: moving.pick([30, 100, 300]),
     aftermathMs: 1_500,

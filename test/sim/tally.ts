@@ -71,6 +71,15 @@ export const OF_EARLY_ANSWERS = [
   "faults aimed at an early answer",
 ] as const;
 
+/** Counted only in runs with `--resends`. */
+export const OF_RESENDS = [
+  "commands resent",
+  "stored replies",
+  "commands overtaken",
+  "copies below a horizon",
+  "stamps in the future",
+] as const;
+
 const KINDS = [
   "events",
   "operations",
@@ -151,6 +160,7 @@ const KINDS = [
   "Redlock tokens",
   "rolled back",
   "over rate",
+  ...OF_RESENDS,
   ...OF_PACING,
   ...OF_SLICES,
   ...OF_EARLY_ANSWERS,

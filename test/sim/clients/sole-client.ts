@@ -30,7 +30,7 @@ const NAME = "a client that is alone in a database is told what it has done";
 
 export const SOLE_KEYS = ["own:0", "own:1", "own:2", "own:3", "own:4", "own:5"] as const;
 
-/** The other clients use database 0. */
+/** The other clients use database 0, except that streams use the last one. */
 const DATABASES = { first: 1, last: 15 } as const;
 
 const THINK_MS_MOST = 40;
@@ -75,7 +75,8 @@ export class SoleClient {
   #after(delayUs: number, act: () => void): void {
     this.#thinking = this.#world.events.in(delayUs, () => {
       this.#thinking = null;
-      if (!this.stopped && this.#db <= DATABASES.last) act();
+      const last = DATABASES.last - Number(this.#world.swarm.resends);
+      if (!this.stopped && this.#db <= last) act();
     });
   }
 

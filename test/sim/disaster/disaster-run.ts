@@ -9,6 +9,7 @@ import { RestoredLocks } from "../checkers/restored-locks.ts";
 import { EventQueue } from "../event-queue.ts";
 import type { Fault } from "../faults.ts";
 import { LASTING, planFaults } from "../faults.ts";
+import { ResendRun } from "../resends/resend-run.ts";
 import type { SimNode } from "../sim-node.ts";
 import type { RunOptions } from "../simulation.ts";
 import { NotAlive } from "../simulation.ts";
@@ -72,6 +73,9 @@ export class DisasterRun {
     for (let id = 1; id <= swarm.clients; id += 1) {
       new LeaseClient(this, this.#root.split(`client ${id}`), id).start();
     }
+    // A restored cluster has another ID, so the streams never use it.
+    const resends = new ResendRun(disaster.cluster, this.#root.split("resends"));
+    resends.start();
     for (const fault of this.faults) {
       events.in(fault.atMs * 1000, () => disaster.cluster.injector.inject(fault));
     }
@@ -83,6 +87,7 @@ export class DisasterRun {
       return key === undefined ? null : `${key} has not been granted since the disaster`;
     });
     for (const node of disaster.servers) this.#awaitKeyCount(node);
+    resends.checkRepeats();
     this.tally.add("events", events.ran);
     return this.tally;
   }
