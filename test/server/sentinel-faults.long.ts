@@ -2,6 +2,7 @@
 import * as assert from "uvu/assert";
 import type { NodeId } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
+import { SplitWorld } from "../cluster/split/split-world.ts";
 import { sentinelProblem } from "../sim/checkers/sentinel.ts";
 import { suite } from "../support/suite.ts";
 import { SentinelScene } from "./sentinel-scene.ts";
@@ -65,6 +66,32 @@ suite("server/sentinel-faults", (test) => {
     world.cut(2, follower);
     assert.equal(check(scene, "a broken link"), [2, 4, 5, 6]);
     scene.expectMasters([2, 4, 5, 6]);
+  });
+
+  test("after a split, the master keeps its own side, and the other side gets a master of its own", () => {
+    const split = new SplitWorld();
+    const cores = split.world.nodes.map(({ core }) => core);
+    const ignore = (): void => undefined;
+    for (const { clients, master } of cores) {
+      clients.start({
+        isReady: () => true,
+        finishEvacuation: () => true,
+        evacuate: ignore,
+        resume: ignore,
+      });
+      master.start(12);
+    }
+    split.prepare(1);
+    assert.equal(
+      cores.map(({ master }) => master.node),
+      [1, 1, 1, 1, 1, 1],
+    );
+    assert.is(split.split(1, "commit"), "OK");
+    split.awaitStage(1, "done");
+    split.world.pass(SETTLE_MS);
+    const masters = cores.map(({ master }) => master.node);
+    const other = [4, 5, 6].find((id) => id === masters[3]);
+    assert.equal(masters, [1, 1, 1, other, other, other]);
   });
 
   test("under random faults that last, the ready nodes name and announce a ready master, and keep it", () => {
