@@ -259,7 +259,7 @@ export class Server {
     try {
       for (const address of addresses) {
         const accept = (socket: Socket): void => {
-          this.#accept(socket, kind);
+          this.accept(socket, kind);
         };
         const listener = tls === null ? createServer(SOCKETS, accept) : tlsListener(tls, accept);
         const place = { port: bound[0]?.port ?? port, host: address };
@@ -487,7 +487,8 @@ export class Server {
     });
   }
 
-  #accept(socket: Socket, kind: ListenerKind): void {
+  /** Serves a client that has connected to a listener. */
+  accept(socket: Socket, kind: ListenerKind): void {
     this.counters.connectionsReceived += 1;
     // A TLS handshake can finish after the listeners have closed.
     if (this.#stopping) {

@@ -11,7 +11,7 @@ import { EXIT, minimise, runAny } from "./outcome.ts";
 import { SteadyCluster } from "./placement/steady-cluster.ts";
 import type { RunOptions } from "./simulation.ts";
 import { swarmLines } from "./swarm.ts";
-import { countLine, OF_REAL_CLIENTS, Tally } from "./tally.ts";
+import { countLine, OF_AGENTS, OF_REAL_CLIENTS, Tally } from "./tally.ts";
 import { TRACE_HEADER } from "./trace.ts";
 
 /** In a shorter series, a kind of event may be missing by chance. */
@@ -46,8 +46,8 @@ function printFailure(failed: Failed, options: RunOptions, flags: Flags, print: 
   print(`at ${failed.atMs.toFixed(3)} ms`, ...failed.nodes);
   print(TRACE_HEADER, ...failed.trace);
   print(`replay: ${replayLine(options.seed, flags.overrides)}`);
-  const { realClients, lasting } = options.given;
-  if (!flags.minimise || realClients === true || lasting !== undefined) return;
+  const { realClients, lasting, agents } = options.given;
+  if (!flags.minimise || (realClients ?? lasting ?? agents) !== undefined) return;
   const small = minimise(options, failed);
   print(`made smaller in ${small.tries} runs; what is left of ${failed.faults.length} faults:`);
   print(...small.faults.map((fault) => `  ${describeFault(fault)}`));
@@ -127,6 +127,9 @@ function missingIn({ runs, total }: Series, { given, overrides }: Flags): readon
   if (overrides.length === 0) return runs < RUNS_TO_BE_VARIED ? [] : total.missing();
   if (overrides.join() === "--real-clients" && runs >= RUNS_TO_BE_VARIED) {
     return OF_REAL_CLIENTS.filter((kind) => total.of(kind) === 0);
+  }
+  if (overrides.join() === "--agents=any" && runs >= RUNS_TO_BE_VARIED) {
+    return OF_AGENTS.filter((kind) => total.of(kind) === 0);
   }
   const isPlacementOnly =
     given.isPlaced === true && overrides.every((flag) => /^--(placement=|short$)/.test(flag));

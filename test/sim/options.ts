@@ -2,6 +2,7 @@
 import { parseArgs } from "node:util";
 import type { FaultKind, Swarm } from "./swarm.ts";
 import {
+  AGENT_THEMES,
   DRIFT_BEYOND,
   FAULT_KINDS,
   LASTING_KINDS,
@@ -66,6 +67,8 @@ export const USAGE = `npm run sim -- [flags]
                      election, uniform, burst, catch-up or snapshot; any: the seed picks one
   --real-clients     programs use paxlock/client against the RESP server; --trace=short shows their
                      requests
+  --agents=THEME     applications use agents: single, rolling, overload or chaos; any: the seed picks
+                     one; --trace=short shows their requests
   --memory-limit     with --placement: a client fills the nodes up to their memory limit
   --busy             with --placement: the balancer moves slots by measured load
   --steady=N         instead of runs with faults: a cluster grows to N nodes under even load, and
@@ -119,6 +122,7 @@ export function readFlags(args: readonly string[]): Flags | string {
         placement: { type: "string" },
         recovery: { type: "string" },
         lasting: { type: "string" },
+        agents: { type: "string" },
         reads: { type: "string" },
         groups: { type: "string" },
         ticks: { type: "string" },
@@ -246,6 +250,7 @@ class Reader {
     const recovery = this.#choice("recovery", ["abandon", "restore", "mishaps", "any"], true);
     if (recovery !== null) given.recovery = recovery as Swarm["recovery"];
     this.#readLasting(given);
+    this.#readAgents(given);
     const reads = this.#choice("reads", READ_MODES, true);
     if (reads !== null) given.reads = reads as Swarm["reads"];
     this.#readPlacement(given);
@@ -283,6 +288,17 @@ class Reader {
     if (other !== undefined) this.#problem ??= `--lasting cannot be combined with --${other}`;
     if ((given.nodes ?? 3) < 3) this.#problem ??= "--lasting needs at least 3 nodes";
     given.lasting = lasting as NonNullable<Swarm["lasting"]>;
+  }
+
+  #readAgents(given: Given): void {
+    const agents = this.#choice("agents", [...AGENT_THEMES, "any"], true);
+    if (agents === null) return;
+    const other = ["recovery", "real-clients", "lasting", "placement", "split"].find(
+      (flag) => flag in this.#values,
+    );
+    if (other !== undefined) this.#problem ??= `--agents cannot be combined with --${other}`;
+    if ((given.nodes ?? 3) < 3) this.#problem ??= "--agents needs at least 3 nodes";
+    given.agents = agents as NonNullable<Swarm["agents"]>;
   }
 
   #readPlacement(given: Given): void {

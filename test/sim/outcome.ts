@@ -1,5 +1,6 @@
 /** Runs one seed, reports its outcome, and minimises a failed run. */
 import { BugError } from "../../src/base/assert.ts";
+import { AgentRun } from "./agents/agent-run.ts";
 import { Violation } from "./checkers/checker.ts";
 import { Livelock } from "./event-queue.ts";
 import type { Fault } from "./faults.ts";
@@ -43,8 +44,9 @@ export interface Failed {
 
 export type Outcome = Passed | Failed;
 
-function runOf(options: RunOptions): Simulation | DisasterRun | LastingRun {
-  const { lasting, recovery = "off" } = options.given;
+function runOf(options: RunOptions): Simulation | DisasterRun | LastingRun | AgentRun {
+  const { agents, lasting, recovery = "off" } = options.given;
+  if (agents !== undefined) return new AgentRun(options);
   if (lasting !== undefined) return new LastingRun(options);
   return recovery === "off" ? new Simulation(options) : new DisasterRun(options);
 }

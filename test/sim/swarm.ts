@@ -34,6 +34,9 @@ export const LASTING_KINDS = [
 
 export type LastingKind = (typeof LASTING_KINDS)[number];
 
+/** The themes of `agents/scenario.ts`. */
+export const AGENT_THEMES = ["single", "rolling", "overload", "chaos"] as const;
+
 export interface Swarm {
   /** The initial members. */
   readonly nodes: number;
@@ -63,6 +66,8 @@ export interface Swarm {
   readonly lasting?: LastingKind | "any";
   /** Programs use `paxlock/client`, see `real-clients/client-run.ts`. */
   readonly realClients?: true;
+  /** Applications use agents, see `agents/agent-run.ts`. */
+  readonly agents?: (typeof AGENT_THEMES)[number] | "any";
   /** Nodes restart with an empty disk, see `empty-disks.ts`. */
   readonly emptyDisks: boolean;
   /** Redlock clients vote while members change, see `redlock-clients.ts`. */

@@ -52,6 +52,18 @@ export const OF_REAL_CLIENTS = [
   "runs without numbers",
 ] as const;
 
+/** These occur only with `--agents`. */
+export const OF_AGENTS = [
+  "agent replies",
+  "agent errors",
+  "agent locks",
+  "agent transactions",
+  "agent messages",
+  "agent elements",
+  "agent moves",
+  "agent connections closed",
+] as const;
+
 /** These are counted only with `--paced`. A wait is interrupted if its batch leaves without the pacer. */
 export const OF_PACING = [
   "paced waits completed",
@@ -240,6 +252,7 @@ const KINDS = [
   "keys left unjudged",
   ...OF_DISASTERS,
   ...OF_REAL_CLIENTS,
+  ...OF_AGENTS,
 ] as const;
 
 export type Count = (typeof KINDS)[number];
@@ -275,6 +288,7 @@ const OPTIONAL: ReadonlySet<Count> = new Set<Count>([
   ...OF_SPLITS,
   ...OF_DISASTERS,
   ...OF_REAL_CLIENTS,
+  ...OF_AGENTS,
   ...OF_PACING,
   ...OF_SLICES,
   ...OF_EARLY_ANSWERS,

@@ -10,6 +10,7 @@ import { ClientNodes } from "../../../src/server/client-nodes.ts";
 import { ClientRoutes } from "../../../src/server/client-routes.ts";
 import type { Connection } from "../../../src/server/connection.ts";
 import { Dispatcher } from "../../../src/server/dispatcher.ts";
+import { EventMessages } from "../../../src/server/event-messages.ts";
 import { registerFrontEnd } from "../../../src/server/front-end.ts";
 import { LockChannels } from "../../../src/server/lock-channels.ts";
 import type { LockPlans } from "../../../src/server/locks/lock-plans.ts";
@@ -88,10 +89,15 @@ export class FrontEnd implements NodeFrontEnd {
     );
   }
 
+  get connectionCount(): number {
+    return this.process.alive ? [...this.#server.connections()].length : 0;
+  }
+
   serve(core: NodeCore, locks: LockPlans): void {
     const [server, settings] = [this.#server, this.#settings];
     this.onServe(core);
     new LockChannels(server.pubsub, core.events);
+    new EventMessages(core.events, server.pubsub, settings.values.keyEvents);
     const port = createServerPort({
       ...{ clock: this.#node.clock, settings, server, node: core, locks, port: 6379 },
       storage: {
@@ -128,6 +134,12 @@ export class FrontEnd implements NodeFrontEnd {
     }
     this.#server.attach(socket as unknown as Socket, { user, address });
     for (const { session } of this.#server.connections()) session.rated = "each";
+  }
+
+  /** Serves a connection as the client port does. Call it inside the process. */
+  acceptRemote(socket: SimSocket): void {
+    const remote = Object.assign(socket, { remoteAddress: "127.0.0.1", setKeepAlive: ignore });
+    this.#server.accept(remote as unknown as Socket, "plain");
   }
 
   /** Registers a socket, which is closed if the process dies. */

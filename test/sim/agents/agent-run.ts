@@ -1,0 +1,350 @@
+/** A run of the production agent against the production RESP server: `--agents`. */
+import { Agent } from "../../../src/agent/agent.ts";
+import type { Login } from "../../../src/agent/frames.ts";
+import type { AgentEvent } from "../../../src/agent/ports.ts";
+import { present } from "../../../src/base/assert.ts";
+import type { NodeId } from "../../../src/base/ids.ts";
+import { Prng } from "../../../src/base/prng.ts";
+import { DEFAULT_TIMINGS } from "../../../src/group/timings.ts";
+import { Violation } from "../checkers/checker.ts";
+import { SimCluster } from "../disaster/sim-cluster.ts";
+import { EventQueue } from "../event-queue.ts";
+import type { Fault } from "../faults.ts";
+import { planFaults } from "../faults.ts";
+import { NodeClock } from "../host/node-clock.ts";
+import { SimProcess } from "../host/process.ts";
+import { FrontEnd } from "../real-clients/front-end.ts";
+import type { SimNode } from "../sim-node.ts";
+import type { RunOptions } from "../simulation.ts";
+import { NotAlive } from "../simulation.ts";
+import type { Swarm } from "../swarm.ts";
+import { drawSwarm } from "../swarm.ts";
+import { Tally } from "../tally.ts";
+import { NONE, Trace } from "../trace.ts";
+import type { AppWorld } from "./application.ts";
+import { Application } from "./application.ts";
+import type { Command, Result } from "./connection.ts";
+import { AppConnection } from "./connection.ts";
+import { isFailure, Ledger } from "./ledger.ts";
+import { inject, SILENT_FAULTS } from "./node-faults.ts";
+import type { ChaosFault, Theme } from "./scenario.ts";
+import { CHAOS_FAULTS, drawShape, drawTheme, NODE_FAULTS } from "./scenario.ts";
+import { Wires } from "./wires.ts";
+import { KEYS, TEAMS } from "./workloads.ts";
+
+const STEP_MS = 25;
+
+/** The longest pause that one fault may cause: usually, and if a group needs an election. */
+const PAUSE_MS_MAX = { usual: 500, election: 1_500 };
+
+/** The patience of an agent reaches its maximum after three false alarms. */
+const OVERLOAD_MOVES_MAX = 4;
+
+const TENANT: Login = { user: "shop", password: "secret" };
+
+interface Host {
+  readonly agent: Agent;
+  readonly process: SimProcess;
+  readonly login: Login | null;
+  /** The node that the agent uses, or 0. */
+  node: NodeId;
+  moves: number;
+}
+
+export class AgentRun implements AppWorld {
+  readonly swarm: Swarm;
+  readonly events = new EventQueue();
+  readonly tally = new Tally();
+  readonly trace: Trace;
+  readonly faults: readonly Fault[];
+  readonly keepsMessageOrder: boolean;
+  phase: AppWorld["phase"] = "work";
+  readonly #options: RunOptions;
+  readonly #theme: Theme;
+  readonly #random: Prng;
+  readonly #cluster: SimCluster;
+  readonly #wires: Wires;
+  readonly #frontEnds = new Map<NodeId, FrontEnd>();
+  readonly #hosts: Host[] = [];
+  readonly #applications: Application[] = [];
+  readonly #notes: string[] = [];
+  #pauseMsMax = Infinity;
+
+  constructor(options: RunOptions) {
+    const root = new Prng(options.seed);
+    const { agents = "any" } = options.given;
+    this.#options = options;
+    this.#random = root.split("run");
+    this.#theme = agents === "any" ? drawTheme(root.split("theme")) : agents;
+    const shape = drawShape(root.split("shape"), this.#theme);
+    this.swarm = drawSwarm(root.split("swarm"), {
+      ...shape,
+      ...options.given,
+      agents: this.#theme,
+    });
+    this.keepsMessageOrder = !this.swarm.moves && this.swarm.placement === "off";
+    this.trace = new Trace(options.trace === "full" ? "full" : "off", options.write);
+    // A stall runs other events inside a call, which the order of a simulated connection does not survive.
+    this.faults = planFaults(root.split("faults"), this.swarm).filter(
+      ({ id, name }) => !options.without.has(id) && !name.startsWith("stall"),
+    );
+    this.#wires = new Wires(this.events, root.split("wires"));
+    this.#cluster = new SimCluster(this, this.swarm, root.split("cluster"), {
+      keys: KEYS,
+      timings: DEFAULT_TIMINGS,
+    });
+    this.#cluster.frontEnd = (node) => {
+      const frontEnd = new FrontEnd(node, this.swarm, 0);
+      this.#frontEnds.set(node.id, frontEnd);
+      return frontEnd;
+    };
+  }
+
+  run(): Tally {
+    const cluster = this.#cluster;
+    cluster.start();
+    this.#until(() => this.#unreadiness());
+    for (let index = 0; index < this.swarm.clients; index += 1) this.#startAgent(index);
+    this.#until(() =>
+      this.#hosts.every(({ node }) => node !== 0) ? null : "an agent has no node",
+    );
+    this.#createTenant();
+    this.#startApplications();
+    if (this.swarm.moves) cluster.operator.start();
+    this.#pass(this.#random.between(300, 1_300));
+    const scenes = {
+      single: () => this.#failOnce(),
+      rolling: () => this.#restartAll(),
+      overload: () => this.#overload(),
+      chaos: () => this.#chaos(),
+    };
+    scenes[this.#theme]();
+    cluster.operator.stop();
+    this.#finish();
+    this.tally.add("events", this.events.ran);
+    return this.tally;
+  }
+
+  describe(): readonly string[] {
+    const waiting = this.#applications.filter(({ awaited }) => awaited !== undefined);
+    return [
+      ...this.#notes,
+      ...waiting.map(({ name, awaited }) => `  ${name} awaits ${awaited?.[0]}`),
+    ];
+  }
+
+  disturbed(what: string): void {
+    if (this.#theme !== "chaos") throw new NotAlive(`a single fault is invisible: ${what}`);
+  }
+
+  waited(ms: number, what: () => string): void {
+    this.trace.line("tell", this.events.nowUs, NONE, NONE, NONE, NONE);
+    if (ms > this.#pauseMsMax)
+      throw new NotAlive(
+        `a pause is at most ${this.#pauseMsMax} ms: ${Math.round(ms)} ms of ${what()}`,
+      );
+  }
+
+  log(text: () => string): void {
+    if (this.#options.trace === "off") return;
+    this.#options.write(`${this.events.nowMs.toFixed(3).padStart(12)} ${text()}`);
+  }
+
+  #failOnce(): void {
+    const [fault, victim] = [this.#random.pick(NODE_FAULTS), this.#pickVictim()];
+    const leads = victim.core?.replica.groups.some(({ isLeader }) => isLeader) === true;
+    // A slot move or a new group can make the victim a leader at this very moment.
+    const needsElection = SILENT_FAULTS.has(fault) && (leads || this.swarm.moves);
+    this.#pauseMsMax = PAUSE_MS_MAX[needsElection ? "election" : "usual"];
+    const forMs = this.#random.pick([150, 400, 1_000, 2_500, 7_000]);
+    this.#inject(fault, victim, forMs);
+    this.#pass(forMs + 1_000);
+  }
+
+  #restartAll(): void {
+    this.#pauseMsMax = PAUSE_MS_MAX.usual;
+    for (const node of this.#random.shuffle([...this.#cluster.nodes])) {
+      const { life } = node;
+      this.#inject("restart", node, 0);
+      this.#until(() =>
+        node.life > life ? this.#unreadiness() : `node ${node.id} has not restarted`,
+      );
+      this.#pass(this.#random.between(300, 1_200));
+    }
+  }
+
+  /** No stall is long enough for an election. */
+  #overload(): void {
+    const random = this.#random;
+    const endMs = this.events.nowMs + this.swarm.ticks;
+    const stall = (node: SimNode): void => {
+      if (this.events.nowMs >= endMs) return;
+      const forMs = random.between(20, 450);
+      node.process?.pause(forMs * 1000);
+      this.events.in((forMs + random.between(20, 300)) * 1000, () => stall(node));
+    };
+    for (const host of this.#hosts) host.moves = 0;
+    for (const node of this.#cluster.nodes) stall(node);
+    this.#pass(this.swarm.ticks);
+    const moves = Math.max(...this.#hosts.map((host) => host.moves));
+    if (moves > OVERLOAD_MOVES_MAX)
+      throw new Violation("overload causes no storm of moves", `an agent has moved ${moves} times`);
+  }
+
+  #chaos(): void {
+    const random = this.#random;
+    const { injector, network } = this.#cluster;
+    for (const fault of this.faults)
+      this.events.in(fault.atMs * 1000, () => injector.inject(fault));
+    for (const endMs = this.events.nowMs + this.swarm.ticks; this.events.nowMs < endMs;) {
+      const forMs = random.chance(1, 30) ? 6_000 : random.pick([100, 300, 600, 1_500]);
+      this.#inject(random.pick(CHAOS_FAULTS), this.#pickVictim(), forMs);
+      this.#pass(random.between(STEP_MS, random.pick([100, 1_000])));
+    }
+    network.heal();
+    injector.heal();
+  }
+
+  #finish(): void {
+    const reached = (state: Application["state"]) => (): string | null => {
+      const late = this.#applications.find((application) => application.state !== state);
+      return late === undefined ? null : `${late.name} has not ${state}`;
+    };
+    this.phase = "finish";
+    this.#until(reached("finished"));
+    // The audit must see what the old nodes do with their copies of the commands.
+    this.#until(() => this.#unreadiness() ?? (this.#wires.isCut ? "a link is cut" : null));
+    this.#pass(300);
+    this.phase = "audit";
+    this.#until(reached("audited"));
+    let running = this.#hosts.length;
+    for (const { agent, process } of this.#hosts)
+      process.post(0, () => agent.stop(() => (running -= 1)));
+    this.phase = "stop";
+    this.#until(() => {
+      const leaking = [...this.#frontEnds].find(([, { connectionCount }]) => connectionCount > 0);
+      if (running > 0) return "an agent does not stop";
+      return leaking === undefined ? null : `node ${leaking[0]} still has a connection`;
+    });
+  }
+
+  #inject(fault: ChaosFault, victim: SimNode, forMs: number): void {
+    this.#note(`fault: ${fault}, node ${victim.id}, ${forMs} ms`);
+    const parts = {
+      ...{ cluster: this.#cluster, wires: this.#wires, frontEnds: this.#frontEnds },
+      ...{ agents: this.#hosts.map(({ process }) => process), random: this.#random },
+    };
+    inject(parts, fault, victim, forMs);
+  }
+
+  /** Usually picks a node that an agent uses. */
+  #pickVictim(): SimNode {
+    const { nodes } = this.#cluster;
+    const used = nodes[this.#random.pick(this.#hosts).node - 1];
+    return used === undefined || this.#random.chance(1, 5) ? this.#random.pick(nodes) : used;
+  }
+
+  #unreadiness(): string | null {
+    const late = this.#cluster.nodes.find(
+      ({ id, core }) =>
+        this.#frontEnds.get(id)?.isServing !== true ||
+        core?.clients.state !== "ready" ||
+        !core.router.supportsReceipts,
+    );
+    return late === undefined ? null : `node ${late.id} is not ready`;
+  }
+
+  #startAgent(index: number): void {
+    const random = this.#random.split(`agent ${index}`);
+    const process = new SimProcess(this.events, { turnUs: random.pick([0, 100]) }, () => undefined);
+    const clock = new NodeClock(this.events, {
+      ...{ monotonicMs: random.below(1_000_000), wallMs: 0, ppm: this.#cluster.drawPpm(random) },
+      onReading: () => undefined,
+    });
+    // The first agent creates the tenant.
+    const login = index > 0 && random.chance(1, 3) ? TENANT : null;
+    const report = (event: AgentEvent): void => {
+      this.#note(`agent ${index}: ${JSON.stringify(event)}`);
+      if (event.kind !== "moved") return;
+      host.node = Number(event.to);
+      host.moves += 1;
+      if (event.from !== null) this.tally.add("agent moves");
+    };
+    const agent = new Agent(
+      this.#cluster.nodes.map(({ id }) => String(id)),
+      {
+        ...{ clock, scheduler: process.scheduler(clock), login: () => login, report },
+        random: () => random.next() / 2 ** 32,
+        randomBytes: (count) =>
+          String.fromCharCode(...Array.from({ length: count }, () => random.below(256))),
+        dial: (address, events) => {
+          const server = this.#frontEnds.get(Number(address));
+          return this.#wires.dial(
+            Number(address),
+            server?.isListening === true ? server : null,
+            process,
+            events,
+          );
+        },
+      },
+    );
+    const host: Host = { agent, process, login, node: 0, moves: 0 };
+    this.#hosts.push(host);
+  }
+
+  #createTenant(): void {
+    const { agent, process } = present(this.#hosts[0], "the run has an agent");
+    const owner = { name: "admin", message: () => undefined, closed: () => undefined };
+    const connection = new AppConnection(owner, agent, process, this.#random);
+    const rules = ["on", `>${TENANT.password}`, "~*", "&*", "+@all", `tenant=${TENANT.user}`];
+    for (const args of [
+      ["TENANT", "SET", TENANT.user],
+      ["ACL", "SETUSER", TENANT.user, ...rules],
+    ]) {
+      let results: readonly Result[] = [undefined];
+      connection.send([args], (given) => (results = given));
+      this.#until(() =>
+        results.some(isFailure) ? `${args[0]} returned ${JSON.stringify(results)}` : null,
+      );
+    }
+    connection.close();
+  }
+
+  #startApplications(): void {
+    const random = this.#random;
+    for (const team of random.shuffle([...TEAMS]).slice(0, 4)) {
+      const database = random.pick(["0", "0", "3", "tenant", "tenant"]);
+      const hosts = this.#hosts.filter(({ login }) => login === null || database === "tenant");
+      const ledger = new Ledger();
+      for (const workload of team) {
+        const { agent, process, login } = random.pick(hosts);
+        const name = `${workload.name}${this.#applications.length}`;
+        const setUp: Command[] = random.chance(1, 4) ? [["CLIENT", "SETNAME", name]] : [];
+        if (database === "3") setUp.push(["SELECT", database]);
+        if (database === "tenant" && login === null)
+          setUp.push(["AUTH", TENANT.user, TENANT.password]);
+        const parts = { name, agent, process, setUp, ledger, random: random.split(name) };
+        this.#applications.push(new Application(this, parts, workload));
+      }
+    }
+  }
+
+  #note(text: string): void {
+    this.log(() => text);
+    this.#notes.push(`  ${this.events.nowMs.toFixed(0).padStart(6)} ${text}`);
+  }
+
+  #pass(ms: number): void {
+    this.events.runUntil(this.events.nowUs + ms * 1000);
+  }
+
+  #until(unrest: () => string | null): void {
+    const { quietMs } = this.swarm;
+    const endMs = this.events.nowMs + quietMs;
+    for (let why = unrest(); why !== null; why = unrest()) {
+      if (this.events.nowMs >= endMs)
+        throw new NotAlive(`${quietMs} ms without new faults: ${why}`);
+      this.#pass(STEP_MS);
+    }
+  }
+}

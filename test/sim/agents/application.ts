@@ -1,0 +1,165 @@
+/** Runs one simulated application: it connects to its agent, repeats a workload, and reconnects if it must. */
+import type { Agent } from "../../../src/agent/agent.ts";
+import type { Prng } from "../../../src/base/prng.ts";
+import { isErrorReply } from "../../../src/resp/reply-parser.ts";
+import type { EventQueue } from "../event-queue.ts";
+import type { SimProcess } from "../host/process.ts";
+import type { Tally } from "../tally.ts";
+import type { Command, ConnectionOwner, Result } from "./connection.ts";
+import { AppConnection } from "./connection.ts";
+import type { Ledger } from "./ledger.ts";
+import { isFailure } from "./ledger.ts";
+
+/** Yields a pipeline to get its results, or a number of milliseconds to sleep. */
+export type Steps<Returned = void> = Generator<
+  readonly Command[] | number,
+  Returned,
+  readonly Result[]
+>;
+
+export interface Workload {
+  /** True if a node failure may close the connection. */
+  readonly isPinned?: boolean;
+  /** How long its commands may block. */
+  readonly blocksMs?: number;
+  round(): Steps;
+  /** Runs after all applications have finished their rounds. Returns false if it must be repeated. */
+  audit?(): Steps<boolean>;
+  message?(subscription: string, text: string): void;
+  /** The next round has a new connection. */
+  disconnected?(): void;
+}
+
+export interface AppWorld {
+  readonly events: EventQueue;
+  readonly tally: Tally;
+  /** False if a channel's messages can come from several groups, which have no common order. */
+  readonly keepsMessageOrder: boolean;
+  readonly phase: "work" | "finish" | "audit" | "stop";
+  /** An application has noticed a fault. */
+  disturbed(what: string): void;
+  /** An application has waited this long for a reply or a message. */
+  waited(ms: number, what: () => string): void;
+  log(text: () => string): void;
+}
+
+export interface AppParts {
+  readonly name: string;
+  readonly agent: Agent;
+  readonly process: SimProcess;
+  readonly random: Prng;
+  /** The commands that take a new connection to the database of `ledger`. */
+  readonly setUp: readonly Command[];
+  readonly ledger: Ledger;
+}
+
+/** A pipeline gets these errors instead of being reordered by a resend or a slot move. */
+const OUT_OF_ORDER = /^TRYAGAIN (a later command|hash slots of this command are moving)/;
+
+export class Application implements ConnectionOwner {
+  readonly name: string;
+  readonly world: AppWorld;
+  readonly random: Prng;
+  readonly ledger: Ledger;
+  state: "working" | "finished" | "audited" = "working";
+  /** The first command that has no reply yet. */
+  awaited: Command | undefined;
+  readonly #parts: AppParts;
+  readonly #workload: Workload;
+  readonly #steps: Steps;
+  #connection: AppConnection | null = null;
+  #count = 0;
+
+  constructor(world: AppWorld, parts: AppParts, workload: (application: Application) => Workload) {
+    this.world = world;
+    this.name = parts.name;
+    this.random = parts.random;
+    this.ledger = parts.ledger;
+    this.#parts = parts;
+    this.#workload = workload(this);
+    this.#steps = this.#run();
+    parts.process.post(0, () => this.#continue([]));
+  }
+
+  get nowMs(): number {
+    return this.world.events.nowMs;
+  }
+
+  /** Returns a text that no application has used before. */
+  unique(): string {
+    this.#count += 1;
+    return `${this.name}-${this.#count}`;
+  }
+
+  message(subscription: string, text: string): void {
+    this.world.log(() => `${this.name} hears ${text} on ${subscription}`);
+    this.#workload.message?.(subscription, text);
+  }
+
+  closed(): void {
+    if (this.world.phase === "stop") return;
+    this.world.log(() => `${this.name} is disconnected`);
+    this.world.tally.add("agent connections closed");
+    if (this.#workload.isPinned !== true) this.world.disturbed(`${this.name} was disconnected`);
+  }
+
+  *#run(): Steps {
+    const { world, random } = this;
+    const workload = this.#workload;
+    while (world.phase === "work") {
+      yield random.between(1, random.pick([20, 100, 300]));
+      if (yield* this.#connect()) yield* workload.round();
+      if (random.chance(1, 50)) this.#connection?.close();
+    }
+    this.state = "finished";
+    while (world.phase !== "audit") yield 50;
+    while (workload.audit !== undefined && !((yield* this.#connect()) && (yield* workload.audit())))
+      yield 50;
+    this.state = "audited";
+  }
+
+  *#connect(): Steps<boolean> {
+    if (this.#connection?.isClosed === false) return true;
+    const { agent, process, setUp } = this.#parts;
+    this.#workload.disconnected?.();
+    this.#connection = new AppConnection(this, agent, process, this.random);
+    if (setUp.length === 0 || !(yield setUp).some(isFailure)) return true;
+    this.#connection.close();
+    return false;
+  }
+
+  #continue(given: readonly Result[]): void {
+    const { value: step, done } = this.#steps.next(given);
+    if (done === true) return;
+    if (typeof step === "number") {
+      this.#parts.process.post(step * 1000, () => this.#continue([]));
+      return;
+    }
+    const { world, name, nowMs: sentAtMs } = this;
+    const shown = (): string =>
+      step
+        .map((args) => args.join(" ").slice(0, 60))
+        .join("; ")
+        .slice(0, 300);
+    world.log(() => `${name} sends ${shown()}`);
+    [this.awaited] = step;
+    this.#connection?.send(step, (results) => {
+      this.awaited = undefined;
+      world.log(() => `${name} gets ${JSON.stringify(results).slice(0, 400)}`);
+      world.tally.add("agent replies", results.length);
+      if (this.#workload.isPinned !== true) {
+        const waitedMs = this.nowMs - sentAtMs - (this.#workload.blocksMs ?? 0);
+        world.waited(waitedMs, () => `${name} for ${shown()}`);
+        for (const result of results) this.#noteError(result, step.length > 1);
+      }
+      this.#continue(results);
+    });
+  }
+
+  #noteError(result: Result, isPipelined: boolean): void {
+    if (result === undefined || !isErrorReply(result)) return;
+    this.world.tally.add("agent errors");
+    if (!(isPipelined && OUT_OF_ORDER.test(result.text)))
+      this.world.disturbed(`${this.name} got ${result.text}`);
+  }
+}

@@ -1,0 +1,271 @@
+/** What the simulated applications do. Each workload passes its replies to the checkers of `ledger.ts`. */
+import { Violation } from "../checkers/checker.ts";
+import { CALL } from "../script-engine.ts";
+import type { Application, Steps, Workload } from "./application.ts";
+import type { Command, Result } from "./connection.ts";
+import { Counter, isFailure, isUncertain, Subscription } from "./ledger.ts";
+
+const RELEASE = `if redis.call("get",KEYS[1]) == ARGV[1] then
+    return redis.call("del",KEYS[1])
+else
+    return 0
+end`;
+
+const LEASE_MS = 3_000;
+
+/** Covers the drift of the nodes' clocks. */
+const LEASE_MARGIN_MS = 20;
+
+const CHANNELS = ["news:0", "news:1"] as const;
+const PATTERN = "news:*";
+
+/** The keys, or their hash tags, whose slots are worth moving. */
+export const KEYS = ["a", "b", "lock", "queued", "shared", "jobs", "news"];
+
+function expect(isTrue: boolean, { name }: Application, what: string, result: Result): void {
+  if (!isTrue)
+    throw new Violation(
+      "every reply is true [S3]",
+      `${name}: ${what} returned ${JSON.stringify(result ?? null).slice(0, 80)}`,
+    );
+}
+
+function* readAll(counters: readonly Counter[]): Steps<boolean> {
+  const results = yield counters.map(({ key }) => ["GET", key]);
+  for (const [index, counter] of counters.entries()) counter.read(results[index]);
+  return !results.some(isFailure);
+}
+
+/** Increments and reads two keys, one command at a time or in pipelines. */
+function counting(app: Application): Workload {
+  const { random } = app;
+  const counters = ["a", "b"].map((tag) => new Counter(`{${tag}}${app.name}`));
+  return {
+    *round() {
+      for (let burst = random.pick([1, 1, 4]); burst > 0; burst -= 1) {
+        const steps = Array.from({ length: random.pick([1, 1, 3, 8]) }, () => ({
+          verb: random.pick(["INCR", "INCR", "INCR", "GET", "ECHO"]),
+          counter: random.pick(counters),
+        }));
+        const results = yield steps.map(({ verb, counter }) => [verb, counter.key]);
+        for (const [index, { verb, counter }] of steps.entries()) {
+          const result = results[index];
+          if (verb === "INCR") counter.incremented(result);
+          else if (verb === "GET") counter.read(result);
+          else expect(isFailure(result) || result === counter.key, app, verb, result);
+        }
+      }
+    },
+    audit: () => readAll(counters),
+  };
+}
+
+/** Sends more than the windows of a stream and the output buffer of a node hold. */
+function flooding(app: Application): Workload {
+  const counter = new Counter(`{a}${app.name}`);
+  return {
+    // The application itself takes this long to write the pipeline.
+    blocksMs: 300,
+    *round() {
+      yield app.random.between(500, 2_000);
+      const text = app.unique().padEnd(40_000, ".");
+      const echoes = Array.from({ length: app.random.pick([2, 10, 45]) }, () => ["ECHO", text]);
+      const results = yield [["INCR", counter.key], ...echoes, ["INCR", counter.key]];
+      counter.incremented(results[0]);
+      counter.incremented(results.at(-1));
+      for (const echo of results.slice(1, -1))
+        expect(isFailure(echo) || echo === text, app, "ECHO", echo);
+    },
+    audit: () => readAll([counter]),
+  };
+}
+
+function* holding(
+  app: Application,
+  key: string,
+  owner: string,
+  sentAtMs: number,
+  release: Command,
+): Steps {
+  const untilMs = sentAtMs + LEASE_MS - LEASE_MARGIN_MS;
+  app.world.tally.add("agent locks");
+  app.ledger.granted(key, owner, app.nowMs, untilMs);
+  yield app.random.between(1, 60);
+  app.ledger.releasing(key, owner);
+  const [result] = yield [release];
+  const wasHeld = result !== 0 || release[0] !== "EVAL";
+  expect(wasHeld || app.nowMs >= untilMs, app, "the release", result);
+}
+
+/** Takes a lock as the Redlock libraries do. */
+function locking(app: Application): Workload {
+  return {
+    *round() {
+      const [owner, sentAtMs] = [app.unique(), app.nowMs];
+      const [result] = yield [["SET", "lock", owner, "NX", "PX", String(LEASE_MS)]];
+      if (result === "OK")
+        return yield* holding(app, "lock", owner, sentAtMs, ["EVAL", RELEASE, "1", "lock", owner]);
+      if (isUncertain(result)) return;
+      const [holder] = yield [["GET", "lock"]];
+      expect(holder !== owner, app, "a SET NX that took the lock", result);
+    },
+  };
+}
+
+/** Waits in the queue of a lock. Its node withdraws the request if the connection leaves [S8]. */
+function queueing(app: Application): Workload {
+  return {
+    isPinned: true,
+    *round() {
+      const [owner, sentAtMs] = [app.unique(), app.nowMs];
+      const [result] = yield [["LOCK.ACQUIRE", "queued", owner, String(LEASE_MS), "WAIT", "300"]];
+      if (Array.isArray(result))
+        yield* holding(app, "queued", owner, sentAtMs, ["LOCK.RELEASE", "queued", owner]);
+    },
+  };
+}
+
+/** Replaces the value of a shared key under WATCH, and counts its successes in the same transaction. */
+function transacting(app: Application): Workload {
+  const { random } = app;
+  const counter = new Counter(`{shared}${app.name}`);
+  return {
+    *round() {
+      const [watched, value] = yield [
+        ["WATCH", "shared"],
+        ["GET", "shared"],
+      ];
+      if (isFailure(watched) || isFailure(value) || value === undefined)
+        return void (yield [["UNWATCH"]]);
+      yield random.between(1, 80);
+      const commands = [
+        ["MULTI"],
+        ["SET", "shared", app.unique()],
+        ["INCR", counter.key],
+        ["EXEC"],
+      ];
+      const results: Result[] = [];
+      while (commands.length > 0) {
+        results.push(...(yield commands.splice(0, random.pick([1, 2, 4]))));
+        if (commands.length > 0) yield random.between(1, 40);
+      }
+      for (const [index, usual] of ["OK", "QUEUED", "QUEUED"].entries())
+        expect(
+          isFailure(results[index]) || results[index] === usual,
+          app,
+          "queueing",
+          results[index],
+        );
+      const result = results.at(-1);
+      if (!Array.isArray(result)) return void (result === null || counter.incremented(result));
+      app.world.tally.add("agent transactions");
+      app.ledger.replaced(value);
+      counter.incremented(result[1] as Result);
+    },
+    audit: () => readAll([counter]),
+  };
+}
+
+/** Publishes from scripts, as the unlock of Redisson does. */
+function publishing(app: Application): Workload {
+  return {
+    *round() {
+      const [text, channel] = [app.unique(), app.random.pick(CHANNELS)];
+      const message = { text, channel, sentAtMs: app.nowMs, confirmedAtMs: Infinity };
+      app.ledger.messages.set(text, message);
+      const [result] = yield [["EVAL", CALL, "1", "news", "publish", channel, text]];
+      if (!isFailure(result)) message.confirmedAtMs = app.nowMs;
+    },
+  };
+}
+
+/** Keeps one subscription, and switches two others on and off. */
+function listening(app: Application): Workload {
+  const { random, world, ledger } = app;
+  const subscriptions = new Map<string, Subscription>();
+  const missing = (name: string, beforeMs: number): string | undefined => {
+    const matching = [...ledger.messages.values()].filter(
+      ({ channel }) => name === PATTERN || name === channel,
+    );
+    return subscriptions.get(name)?.missing(matching, beforeMs)?.text;
+  };
+  return {
+    *round() {
+      const isSubscribed = subscriptions.has(CHANNELS[0]);
+      if (isSubscribed) yield random.between(100, 2_500);
+      const name = isSubscribed ? random.pick([CHANNELS[1], PATTERN]) : CHANNELS[0];
+      const verb = `${name === PATTERN ? "p" : ""}${subscriptions.has(name) ? "un" : ""}subscribe`;
+      const [result] = yield [[verb, name]];
+      if (isFailure(result)) return;
+      expect(Array.isArray(result) && result[0] === verb && result[1] === name, app, verb, result);
+      if (!subscriptions.delete(name))
+        subscriptions.set(name, new Subscription(`${app.name} on ${name}`, app.nowMs));
+    },
+    message(name, text) {
+      const [subscription, message] = [subscriptions.get(name), ledger.messages.get(text)];
+      if (subscription === undefined || message === undefined)
+        throw new Violation(
+          "a subscriber gets only its messages",
+          `${app.name} got ${text} on ${name}`,
+        );
+      world.tally.add("agent messages");
+      subscription.received(message);
+      world.waited(app.nowMs - message.confirmedAtMs, () => `${app.name} for the message ${text}`);
+      const skipped = world.keepsMessageOrder ? missing(name, message.sentAtMs) : undefined;
+      if (skipped !== undefined)
+        throw new Violation("no gap is hidden [S5]", `${app.name} got ${text}, but not ${skipped}`);
+    },
+    disconnected: () => subscriptions.clear(),
+    *audit() {
+      yield 1;
+      return [...subscriptions.keys()].every((name) => missing(name, Infinity) === undefined);
+    },
+  };
+}
+
+function producing(app: Application): Workload {
+  return {
+    *round() {
+      const element = app.unique();
+      if (!(yield [["RPUSH", "jobs", element]]).some(isFailure)) app.ledger.pushed(element);
+    },
+    *audit() {
+      const [rest] = yield [["LRANGE", "jobs", "0", "-1"]];
+      if (!Array.isArray(rest)) return false;
+      for (const element of rest) app.ledger.popped(String(element));
+      app.ledger.checkElements();
+      return true;
+    },
+  };
+}
+
+/** Waits for elements, sometimes with a write behind the wait. */
+function consuming(app: Application): Workload {
+  const counter = new Counter(`{b}${app.name}`);
+  return {
+    isPinned: true,
+    blocksMs: 500,
+    *round() {
+      const behind = app.random.chance(1, 2) ? [["INCR", counter.key]] : [];
+      const [result, ...others] = yield [["BLPOP", "jobs", "0.4"], ...behind];
+      if (isUncertain(result)) app.ledger.uncertainPops += 1;
+      if (Array.isArray(result)) {
+        app.world.tally.add("agent elements");
+        app.ledger.popped(String(result[1]));
+      }
+      for (const other of others) counter.incremented(other);
+    },
+    audit: () => readAll([counter]),
+  };
+}
+
+/** The applications of one team use the same database. */
+export const TEAMS: readonly (readonly ((app: Application) => Workload)[])[] = [
+  [counting, counting],
+  [counting, flooding],
+  [locking, locking, locking],
+  [queueing, queueing],
+  [transacting, transacting],
+  [publishing, listening, listening],
+  [producing, consuming, consuming],
+];
