@@ -104,7 +104,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "cluster/clients/sentinel-master.ts",
     find: "if (report?.clients && report.splits === this.#splits)",
     replace: "if (report?.clients && report.clients.ballot > this.appointment.ballot)",
-    known: "mutant-19",
+    known: "mutant-46",
     runs: 400,
     flags: CLIENTS,
   },
