@@ -63,3 +63,8 @@ export function kindOf(command: Command | null): CommandKind {
 export function mayWrite({ write, spec: { name } }: Command): boolean {
   return write || name === "eval" || name === "evalsha" || name === "exec";
 }
+
+/** True if the command decides as which user, in which database or in which transaction the later ones run. */
+export function redirectsCommands(command: Command | null): boolean {
+  return ["auth", "hello", "select", "multi"].includes(command?.spec.name ?? "");
+}

@@ -134,8 +134,8 @@ export class Link implements StreamCarrier {
     if (stream === undefined) return frame.handle <= this.#lastHandle;
     if (frame.kind === "data") return stream.input(frame);
     if (frame.kind === "credit") return stream.socket.credited(frame.bytes);
-    if (frame.kind === "end") stream.socket.receiveEnd();
-    else stream.abandon();
+    if (frame.kind === "end") return stream.socket.receiveEnd();
+    stream.abandon();
     return true;
   }
 

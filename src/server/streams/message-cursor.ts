@@ -1,6 +1,7 @@
 /** A position in the events of every group. A subscriber has received all messages up to its cursor. */
 import { ByteReader, ByteWriter } from "../../base/bytes.ts";
 import type { GroupId, LogIndex } from "../../base/ids.ts";
+import { GROUPS_MAX } from "../../base/limits.ts";
 import type { MessageOrigin } from "../subscriber.ts";
 
 interface Place {
@@ -23,6 +24,7 @@ export class MessageCursor {
     const cursor = new MessageCursor();
     while (reader.remaining > 0) {
       const [group, index, position] = [reader.varint(), reader.varint(), reader.varint()];
+      if (group >= GROUPS_MAX) return null;
       cursor.#places.set(group, { index, position: position === 0 ? WHOLE_ENTRY : position });
     }
     return reader.finished() ? cursor : null;

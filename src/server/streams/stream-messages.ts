@@ -14,6 +14,7 @@ export class StreamMessages {
   /** The latest message. It is sent once for its channel, and once for each matching pattern. */
   #latest: MessageOrigin | null = null;
   #isCursorSent = false;
+  #isReplaying = false;
 
   /** The connection has received the messages up to `cursor`. */
   constructor(
@@ -32,7 +33,8 @@ export class StreamMessages {
     const { session, hasQueuedMessages } = this.#connection;
     return (
       !hasQueuedMessages &&
-      (session.patterns === 0 || !this.#pubsub.isDelivering(tenantOf(session.db)))
+      (session.patterns === 0 ||
+        !(this.#isReplaying || this.#pubsub.isDelivering(tenantOf(session.db))))
     );
   }
 
@@ -65,7 +67,10 @@ export class StreamMessages {
       tenantOf(this.#connection.session.db),
       subscriptions,
     );
+    // A long replay is flushed in parts, which can end between two copies of a message.
+    this.#isReplaying = true;
     for (const frame of frames ?? []) this.#connection.push(frame);
+    this.#isReplaying = false;
     this.#latest = null;
     return frames !== null;
   }

@@ -23,6 +23,7 @@ export class StreamSocket extends EventEmitter {
   /** The input that arrived during a pause. Null marks its end. */
   #held: (Buffer | null)[] = [];
   #isPaused = false;
+  #hasInputEnded = false;
   #isClosed = false;
   #timeout: { readonly ms: Millis; readonly task: () => void; readonly cancel: () => void } | null =
     null;
@@ -33,19 +34,23 @@ export class StreamSocket extends EventEmitter {
     this.#scheduler = scheduler;
   }
 
-  /** Passes input to the connection, and keeps no reference to it. Returns false if it exceeds the window. */
+  /** Passes input to the connection, and keeps no reference to it. Returns false if it exceeds the window or follows the end. */
   receive(bytes: Uint8Array): boolean {
     this.#usedWindow += bytes.length + DATA_OVERHEAD_BYTES;
-    if (this.#usedWindow > WINDOW_BYTES) return false;
+    if (this.#usedWindow > WINDOW_BYTES || this.#hasInputEnded) return false;
     if (this.#isPaused || this.#held.length > 0)
       this.#held.push(Buffer.from(new Uint8Array(bytes).buffer));
     else this.#deliver(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length), true);
     return true;
   }
 
-  receiveEnd(): void {
+  /** Returns false if the input has already ended. */
+  receiveEnd(): boolean {
+    if (this.#hasInputEnded) return false;
+    this.#hasInputEnded = true;
     if (this.#held.length > 0) this.#held.push(null);
     else this.emit("end");
+    return true;
   }
 
   /** Returns false if the agent credits more than it was sent. */

@@ -20,7 +20,7 @@ import type { PubSub } from "../pubsub.ts";
 import type { Message } from "../subscriber.ts";
 import { Frame } from "../subscriber.ts";
 import type { CommandKind } from "./command-kinds.ts";
-import { kindOf, mayWrite } from "./command-kinds.ts";
+import { kindOf, mayWrite, redirectsCommands } from "./command-kinds.ts";
 import type { ConnectionStream, StreamCommand } from "./connection-stream.ts";
 import { MessageCursor } from "./message-cursor.ts";
 import type { MessageLog } from "./message-log.ts";
@@ -30,12 +30,9 @@ import type { StreamState } from "./stream-state.ts";
 import { decodeState, encodeState, restoreVersions } from "./stream-state.ts";
 
 /** The `data` frames with different stamps that may wait for their commands to start. */
-const STAMPS_MAX = 65_536;
+const STAMPS_MAX = { loggedIn: 65_536, anonymous: 4_096 };
 
 const NOTHING = new Uint8Array(0);
-
-/** The errors that depend only on the command, so that every copy of it gets them. */
-const PERMANENT_ERROR = /^(ERR|LIMIT) /;
 
 export interface StreamHost {
   readonly scheduler: Scheduler;
@@ -62,14 +59,7 @@ interface Decoded extends StreamCommand {
 export class Stream implements ConnectionStream {
   readonly handle: number;
   readonly socket: StreamSocket;
-  current: Decoded = {
-    stream: this,
-    name: null,
-    offset: 0,
-    isReplayed: false,
-    command: null,
-    kind: "plain",
-  };
+  current: Decoded;
   #connection: Connection | null = null;
   readonly #host: StreamHost;
   readonly #carrier: StreamCarrier;
@@ -114,6 +104,11 @@ export class Stream implements ConnectionStream {
     this.#answered = answered;
     this.#delivered = answered;
     this.#isInTransaction = restart < answered;
+    // A protocol error counts as the reply to the previous command, and must not move the answered offset back.
+    this.current = {
+      ...{ stream: this, name: null, offset: answered },
+      ...{ isReplayed: false, command: null, kind: "plain" },
+    };
     this.socket = new StreamSocket(
       {
         output: (bytes) => this.#send(bytes),
@@ -172,8 +167,9 @@ export class Stream implements ConnectionStream {
     this.#received += bytes.length;
     this.#delivered = Math.min(answered, this.#answered);
     const last = this.#stamps.at(-1);
+    const most = STAMPS_MAX[this.#connection?.isLoggedIn === true ? "loggedIn" : "anonymous"];
     if (last?.stamp === stamp) last.end = this.#received;
-    else if (this.#stamps.push({ end: this.#received, stamp }) > STAMPS_MAX + this.#stampsHead) {
+    else if (this.#stamps.push({ end: this.#received, stamp }) > most + this.#stampsHead) {
       this.#connection?.cutOff();
       return true;
     }
@@ -225,7 +221,8 @@ export class Stream implements ConnectionStream {
     const { name, command } = this.current;
     if (name?.isResent !== true || command === null || !isError(reply) || !mayWrite(command))
       return reply;
-    return PERMANENT_ERROR.test(reply.text) ? reply : resendUnknown(reply);
+    // Even an ERR can depend on the node, whose limits and feature level may differ from the previous one's.
+    return resendUnknown(reply);
   }
 
   answered(answered: StreamCommand, reply: Reply): void {
@@ -239,7 +236,11 @@ export class Stream implements ConnectionStream {
       return;
     }
     this.#answered = offset;
-    if (kind === "setting") this.#settingChanged(connection, command);
+    // If the first copy has succeeded, the resent commands behind it would now run again, somewhere else [S1].
+    const isFollowed = offset < this.#opened.resentThrough;
+    if (isFollowed && kind === "setting" && isError(reply) && redirectsCommands(command))
+      connection.end();
+    if (kind === "setting") this.#settingChanged(connection, isError(reply) ? null : command);
     // The commands behind a long wait have stamps that are too old for receipts.
     else if (kind === "blocking" && !this.#isPinned) this.#unnamedThrough = this.#received;
     if (!this.#isInTransaction) this.#restart = offset;
@@ -347,6 +348,7 @@ export class Stream implements ConnectionStream {
     });
   }
 
+  /** `command` is null if it has failed. */
   #settingChanged(connection: Connection, command: Command | null): void {
     const { session } = connection;
     // A resumed transaction is queued again, so the state stays the one before MULTI.

@@ -1,0 +1,300 @@
+/** The node's side of streams in virtual time, driven by frames that a working agent sends rarely or never. */
+import * as assert from "uvu/assert";
+import type { AgentFrame, NodeFrame, OpenFrame, OutFrame } from "../../src/agent/frames.ts";
+import {
+  decodeNodeFrame,
+  FrameSplitter,
+  LINK_ACCEPTED,
+  LINK_REQUEST,
+  NODE_FRAME_BYTES_MAX,
+  writeFrame,
+} from "../../src/agent/frames.ts";
+import { present } from "../../src/base/assert.ts";
+import { ByteWriter } from "../../src/base/bytes.ts";
+import { GROUPS_MAX } from "../../src/base/limits.ts";
+import { Prng } from "../../src/base/prng.ts";
+import { DEFAULT_TIMINGS } from "../../src/group/timings.ts";
+import { MessageCursor } from "../../src/server/streams/message-cursor.ts";
+import { drawShape } from "../sim/agents/scenario.ts";
+import { SimCluster } from "../sim/disaster/sim-cluster.ts";
+import { EventQueue } from "../sim/event-queue.ts";
+import { FrontEnd } from "../sim/real-clients/front-end.ts";
+import { SimSocket } from "../sim/real-clients/sim-link.ts";
+import { CALL } from "../sim/script-engine.ts";
+import { drawSwarm } from "../sim/swarm.ts";
+import { Tally } from "../sim/tally.ts";
+import { Trace } from "../sim/trace.ts";
+import { encodeCommand } from "../support/resp-client.ts";
+import { suite } from "../support/suite.ts";
+
+const NOTHING = new Uint8Array();
+
+const OPEN: OpenFrame = {
+  ...{ kind: "open", handle: 1, id: "0123456789abcdef", port: 0, login: null },
+  ...{ state: NOTHING, cursor: NOTHING, restart: 0, answered: 0, resentThrough: 0 },
+};
+
+class TestNode {
+  readonly events = new EventQueue();
+  readonly #cluster: SimCluster;
+  #frontEnd: FrontEnd | null = null;
+
+  constructor() {
+    const random = new Prng("node");
+    const shape = {
+      ...drawShape(random, "single"),
+      nodes: 1,
+      groups: 1,
+      placement: "off" as const,
+    };
+    const swarm = drawSwarm(random, shape);
+    const parts = {
+      events: this.events,
+      tally: new Tally(),
+      trace: new Trace("off", () => undefined),
+    };
+    this.#cluster = new SimCluster(parts, swarm, random, { timings: DEFAULT_TIMINGS });
+    this.#cluster.frontEnd = (node) => (this.#frontEnd = new FrontEnd(node, swarm, 0));
+    this.#cluster.start();
+    this.pass(2_000);
+  }
+
+  get frontEnd(): FrontEnd {
+    return present(this.#frontEnd, "the node has started");
+  }
+
+  pass(ms: number): void {
+    this.events.runUntil(this.events.nowUs + ms * 1000);
+  }
+
+  /** Runs commands on a new stream, and returns its link. */
+  run(...commands: readonly string[]): TestLink {
+    const link = new TestLink(this);
+    link.send({ ...OPEN, id: String(this.events.nowUs).padEnd(16, ".") }, link.data(...commands));
+    return link;
+  }
+}
+
+class TestLink {
+  readonly frames: NodeFrame[] = [];
+  readonly socket: SimSocket;
+  readonly #node: TestNode;
+
+  constructor(node: TestNode) {
+    const { frontEnd } = node;
+    const splitter = new FrameSplitter(NODE_FRAME_BYTES_MAX);
+    const received = (text: string): void => {
+      const bytes = Buffer.from(
+        this.frames.length === 0 ? text.slice(LINK_ACCEPTED.length) : text,
+        "latin1",
+      );
+      splitter.push(
+        bytes,
+        (body) => this.frames.push(present(decodeNodeFrame(body), "a valid frame")) > 0,
+      );
+    };
+    this.#node = node;
+    this.socket = new SimSocket(frontEnd.process, { received, ended: () => undefined });
+    frontEnd.process.post(0, () => frontEnd.acceptRemote(this.socket));
+    this.#write(Buffer.from(LINK_REQUEST));
+  }
+
+  get outputs(): OutFrame[] {
+    return this.frames.filter((frame) => frame.kind === "out");
+  }
+
+  get text(): string {
+    return Buffer.concat(this.outputs.map(({ bytes }) => bytes)).toString("latin1");
+  }
+
+  get isStreamClosed(): boolean {
+    return this.frames.some(({ kind }) => kind === "close");
+  }
+
+  /** The frame with which an agent would resume the stream on another link. */
+  resumed(resentBytes = 0): OpenFrame {
+    const { outputs } = this;
+    const { restart = 0, answered = 0 } = outputs.at(-1) ?? {};
+    const state = outputs.findLast((frame) => frame.state !== null)?.state ?? NOTHING;
+    const cursor = outputs.findLast((frame) => frame.cursor !== null)?.cursor ?? NOTHING;
+    return { ...OPEN, state, cursor, restart, answered, resentThrough: answered + resentBytes };
+  }
+
+  data(...commands: readonly string[]): Extract<AgentFrame, { kind: "data" }> {
+    const stamp = this.frames.find((frame) => frame.kind === "status")?.stamp ?? 0;
+    const bytes = Buffer.from(commands.map((command) => `${command}\r\n`).join(""), "latin1");
+    return { kind: "data", handle: 1, stamp, answered: 0, bytes };
+  }
+
+  send(...frames: readonly AgentFrame[]): void {
+    const writer = new ByteWriter();
+    for (const frame of frames) writeFrame(writer, frame);
+    this.#write(Buffer.from(writer.take()));
+  }
+
+  #write(bytes: Buffer): void {
+    this.#node.frontEnd.process.post(
+      0,
+      () => this.socket.destroyed || this.socket.emit("data", bytes),
+    );
+    this.#node.pass(20);
+  }
+}
+
+const ADD_ANN = "ACL SETUSER ann on >secret ~* &* +@all";
+
+const FUZZED_COMMANDS = [
+  ...["MULTI", "EXEC", "DISCARD", "WATCH k", "RESET", "RESET now", "QUIT", "SELECT 1", "HELLO 3"],
+  ...[
+    "AUTH ann secret",
+    "AUTH ann wrong",
+    "SUBSCRIBE c",
+    "PSUBSCRIBE c*",
+    "UNSUBSCRIBE",
+    "PUBLISH c m",
+  ],
+  ...["INCR k", "GET k", "DEL k l", "BLPOP l 0.01", "RPUSH l e", "LOCK.ACQUIRE m me 10 WAIT 10"],
+  ...[
+    "CLIENT TRACKING ON",
+    "CLIENT REPLY OFF",
+    "CLIENT LINK 1",
+    "MONITOR",
+    "NONSENSE",
+    "",
+    "*x",
+    "*1",
+  ],
+  `EVAL "${CALL}" 0 publish c m`,
+];
+
+suite("streams on a simulated node", (test) => {
+  test("a protocol error as the first input of a resumed stream keeps its offsets", () => {
+    const node = new TestNode();
+    for (const restart of [5, 10]) {
+      const link = new TestLink(node);
+      link.send({ ...OPEN, restart, answered: 10, resentThrough: 10 }, link.data("*x"));
+
+      assert.match(link.text, "-ERR Protocol error");
+      assert.is(link.outputs.at(-1)?.answered, 10);
+    }
+  });
+
+  test("a RESET that fails keeps the connection's login across a move", () => {
+    const node = new TestNode();
+    node.run(ADD_ANN);
+    const first = node.run("AUTH ann secret", "RESET now");
+    const second = new TestLink(node);
+    second.send(first.resumed(), second.data("ACL WHOAMI"));
+
+    assert.is(second.text, "$3\r\nann\r\n");
+  });
+
+  test("the resent commands behind a login that now fails do not run as another user", () => {
+    const node = new TestNode();
+    node.run(ADD_ANN);
+    const [first, second] = [new TestLink(node), new TestLink(node)];
+    const data = first.data("AUTH ann secret", "INCR k");
+    first.send(OPEN, data);
+    node.run("ACL SETUSER ann resetpass >new");
+    second.send({ ...OPEN, resentThrough: data.bytes.length }, data);
+
+    assert.match(second.text, /^-WRONGPASS[^\n]*\n$/);
+    assert.ok(second.isStreamClosed);
+    assert.is(node.run("GET k").text, "$1\r\n1\r\n");
+  });
+
+  test("every rejection of a resent write is UNKNOWN", () => {
+    const link = new TestLink(new TestNode());
+    link.send({ ...OPEN, resentThrough: 100 }, link.data("SET k v EX never"));
+
+    assert.match(link.text, /^-UNKNOWN .*ERR/);
+  });
+
+  test("a replay cannot be resumed between two copies of a message", () => {
+    const node = new TestNode();
+    const first = node.run("SUBSCRIBE c", "PSUBSCRIBE c*");
+    first.send({ kind: "leave", handle: 1 });
+    const publish = encodeCommand(["EVAL", CALL, "0", "publish", "c", "m".repeat(25_000)]);
+    for (let count = 0; count < 30; count += 1) node.run(publish);
+    const second = new TestLink(node);
+    second.send(first.resumed());
+
+    let copies = 0;
+    for (const { bytes, isResumable } of second.outputs) {
+      copies += Buffer.from(bytes).toString("latin1").split("message\r\n").length - 1;
+      assert.ok(copies === 60 || !isResumable, `resumable after ${copies} copies`);
+    }
+    assert.equal([copies, second.outputs.length > 1], [60, true]);
+  });
+
+  test("input after its end, and a cursor with an impossible group, close the link", () => {
+    const node = new TestNode();
+    const cursor = new MessageCursor();
+    cursor.advanceThroughEntry(GROUPS_MAX, 1);
+    const end = { kind: "end", handle: 1 } as const;
+    const { bytes, ...data } = new TestLink(node).data("PING");
+    for (const frames of [
+      [OPEN, end, end],
+      [OPEN, end, { ...data, bytes }],
+      [{ ...OPEN, cursor: cursor.encode() }],
+    ]) {
+      const link = new TestLink(node);
+      link.send(...frames);
+      assert.ok(link.socket.destroyed);
+    }
+  });
+
+  test("a stream without a login cannot make the node keep many stamps", () => {
+    const node = new TestNode();
+    node.run("ACL SETUSER default resetpass >secret");
+    const link = new TestLink(node);
+    link.send(OPEN);
+    for (let stamp = 0; stamp < 5_000; stamp += 500)
+      link.send(
+        ...Array.from({ length: 500 }, (_, index) => ({ ...link.data(""), stamp: stamp + index })),
+      );
+
+    assert.equal([link.isStreamClosed, link.socket.destroyed], [true, false]);
+  });
+
+  test("random frames neither crash the node nor leave a connection behind", () => {
+    const node = new TestNode();
+    const random = new Prng(process.env["FRAMES_SEED"] ?? "frames");
+    node.run(ADD_ANN).send({ kind: "leave", handle: 1 });
+    const states = [OPEN];
+    for (let round = 0; round < Number(process.env["FRAMES_ROUNDS"] ?? 500); round += 1) {
+      const link = new TestLink(node);
+      const restart = random.pick([0, 0, 7, 2 ** 40]);
+      const answered = restart + random.pick([0, 0, 7, 30]);
+      const resentThrough = answered + random.pick([0, 0, 20, 1_000]);
+      const login = random.pick([null, null, "secret", "wrong"]);
+      const frames: AgentFrame[] = [
+        {
+          ...{ ...random.pick(states), restart, answered, resentThrough },
+          login: login === null ? null : { user: "ann", password: login },
+        },
+      ];
+      for (let left = random.below(8); left > 0; left -= 1) {
+        const data = link.data(
+          ...Array.from({ length: random.between(1, 4) }, () => random.pick(FUZZED_COMMANDS)),
+        );
+        const stamp = random.pick([data.stamp, data.stamp, 0, Number.MAX_SAFE_INTEGER]);
+        frames.push({
+          ...data,
+          stamp,
+          answered: random.pick([0, answered, Number.MAX_SAFE_INTEGER]),
+        });
+        if (random.chance(1, 12))
+          frames.push({ kind: random.pick(["end", "leave"] as const), handle: 1 });
+        if (random.chance(1, 2)) link.send(...frames.splice(0));
+      }
+      link.send(...frames);
+      states.push(link.resumed());
+      node.frontEnd.process.post(0, () => link.socket.emit("end"));
+    }
+    node.pass(100);
+
+    assert.is(node.frontEnd.connectionCount, 0);
+    assert.is(node.run("PING").text, "+PONG\r\n");
+  });
+});
