@@ -9,11 +9,11 @@ import { Relay } from "./relay.ts";
 import type { StreamOwner } from "./stream.ts";
 import { Stream } from "./stream.ts";
 
-/** The intervals of the agent's timer: while something is awaited, and otherwise. */
-const TICK_MS = { busy: 25, idle: 250 };
+/** The intervals of the agent's timer: while something is awaited, while a stream receives messages, and otherwise. */
+const TICK_MS = { busy: 25, listening: 100, idle: 250 };
 
-/** The intervals of probes: once a reply has been awaited for that long, and otherwise. */
-const PROBE_MS = { urgent: 50, idle: 1_000 };
+/** The intervals of probes: once a reply has been awaited for that long, while a stream receives messages, and otherwise. */
+const PROBE_MS = { urgent: 50, listening: 90, idle: 1_000 };
 
 /** Connections wait this long for a ready node before they use an unready one, whose errors name the cause. */
 const UNREADY_WAIT_MS: Millis = 2_500;
@@ -39,6 +39,8 @@ export class Agent {
   readonly #relays = new Set<Relay>();
   /** The streams that wait for replies on a link. */
   readonly #waiting = new Set<Stream>();
+  /** The streams that receive messages on a link. Only probes show that their node has failed. */
+  readonly #listening = new Set<Stream>();
   /** The streams that wait for a link, each with the time since when. */
   readonly #homeless = new Map<Stream, Millis>();
   /** The link for new streams. */
@@ -66,6 +68,10 @@ export class Agent {
       waits: (stream, isWaiting) => {
         if (!isWaiting) this.#waiting.delete(stream);
         else if (this.#waiting.add(stream).size === 1) this.#schedule(TICK_MS.busy);
+      },
+      listens: (stream, isListening) => {
+        if (isListening) this.#listening.add(stream);
+        else this.#listening.delete(stream);
       },
       isCurrent: (link) => link === this.#current || this.#current === null,
       closed: (stream) => {
@@ -198,14 +204,18 @@ export class Agent {
     }
     const isUrgent =
       hasTrouble || this.#judge.hasSuspect || this.#homeless.size > 0 || this.#isOverdue(nowMs);
-    this.#links.probe(nowMs, isUrgent ? PROBE_MS.urgent : PROBE_MS.idle, isUrgent);
-    this.#schedule(isUrgent || !isSettled || this.#waiting.size > 0 ? TICK_MS.busy : TICK_MS.idle);
+    const pace = this.#listening.size > 0 ? "listening" : "idle";
+    this.#links.probe(nowMs, PROBE_MS[isUrgent ? "urgent" : pace], isUrgent || pace !== "idle");
+    this.#schedule(TICK_MS[isUrgent || !isSettled || this.#waiting.size > 0 ? "busy" : pace]);
   }
 
   #isOverdue(nowMs: Millis): boolean {
     for (const { progressAtMs } of this.#waiting)
       if (nowMs - progressAtMs >= PROBE_MS.urgent) return true;
-    return false;
+    const isLate = (link: Link<Stream>): boolean =>
+      link.streams.size > 0 &&
+      Math.max(link.silentMs(nowMs), link.status?.stalledMs ?? 0) >= PROBE_MS.urgent;
+    return this.#listening.size > 0 && this.#links.open().some(isLate);
   }
 
   /** Moves the streams of links that do worse than another. Returns true if such a link remains in use. */

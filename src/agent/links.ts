@@ -51,7 +51,9 @@ export class Links<Stream extends LinkedStream> {
   /** The first cluster that has answered. Using two clusters would give their locks two holders. */
   #cluster: string | null = null;
   #clusterHeardAtMs: Millis = 0;
-  /** The clusters that have answered while {@link #cluster} did too. They are never used. */
+  /** True once a cluster has had receipts. A node of an older release cannot be one of its members. */
+  #hasHadReceipts = false;
+  /** The clusters that have answered while {@link #cluster} was ready. They are never used. */
   readonly #foreign = new Set<string>();
   /** The clusters that a node of {@link #cluster} has become part of. */
   readonly #splitOff = new Set<string>();
@@ -80,10 +82,9 @@ export class Links<Stream extends LinkedStream> {
   /** Returns the address of a node that serves clients, but cannot carry streams. */
   relayAddress(nowMs: Millis): string | null {
     const serves = ({ link, isOlderRelease }: Target<Stream>): boolean => {
-      if (link === null) return isOlderRelease;
-      if (link.silentMs(nowMs) >= DOUBT_MS) return false;
-      const { status } = link;
-      if (status === null) return isOlderRelease;
+      if (link !== null && link.silentMs(nowMs) >= DOUBT_MS) return false;
+      const status = link?.status ?? null;
+      if (status === null) return isOlderRelease && !this.#hasHadReceipts;
       return status.state === "ready" && !status.hasReceipts && status.cluster === this.#cluster;
     };
     return this.#targets.find(serves)?.address ?? null;
@@ -162,6 +163,8 @@ export class Links<Stream extends LinkedStream> {
         target.failedAtMs = this.#ports.clock.monotonicMs();
         target.jitter = 0.5 + this.#ports.random();
         target.isOlderRelease = problem === null;
+        if (problem === null && this.#hasHadReceipts)
+          this.#report(target, "it does not support agents, so it belongs to another cluster");
         if (problem === null) return this.#owner.changed();
         if (!wasLeaving) this.#report(target, problem);
         this.#owner.lost(link, problem);
@@ -176,15 +179,19 @@ export class Links<Stream extends LinkedStream> {
     if (previous?.cluster !== this.#cluster && cluster !== this.#cluster && state !== "ready")
       return;
     const own = (this.#cluster ??= cluster);
-    const hasOwn = this.#targets.some((other) => other.link?.status?.cluster === own);
     if (cluster !== own) {
+      const states = this.#targets.flatMap(({ link: other }) =>
+        other?.status?.cluster === own ? [other.status.state] : [],
+      );
       // A split gives its leaving nodes a new ID, one after another.
       const hasSplit = previous?.cluster === own;
       if (hasSplit) this.#splitOff.add(cluster);
-      else if (hasOwn && !this.#splitOff.has(cluster)) this.#foreign.add(cluster);
+      // A survivor of a lost cluster may still be running when its successor is restored.
+      else if (states.includes("ready") && !this.#splitOff.has(cluster)) this.#foreign.add(cluster);
       const isGone = link.heardAtMs - this.#clusterHeardAtMs >= AGENT_PATIENCE_MS;
       const follows =
-        !hasOwn && (this.#splitOff.has(cluster) || (isGone && !this.#foreign.has(cluster)));
+        states.length === 0 &&
+        (this.#splitOff.has(cluster) || (isGone && !this.#foreign.has(cluster)));
       if (!follows) {
         const problem = `it belongs to cluster ${cluster}, but this agent uses cluster ${own}`;
         if (hasSplit) link.fail(problem);
@@ -196,6 +203,7 @@ export class Links<Stream extends LinkedStream> {
       this.#owner.clusterChanged();
     }
     this.#clusterHeardAtMs = link.heardAtMs;
+    this.#hasHadReceipts ||= link.status?.hasReceipts === true;
     target.problem = null;
   }
 

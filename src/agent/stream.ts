@@ -2,7 +2,7 @@
 import { STREAM_ID_BYTES } from "../base/command-name.ts";
 import type { Millis } from "../base/ids.ts";
 import { AGENT_KEPT_BYTES_MAX, STREAM_KEPT_BYTES_MAX } from "../base/limits.ts";
-import type { CloseFrame, OutFrame } from "./frames.ts";
+import type { CloseFrame, Login, OutFrame } from "./frames.ts";
 import { CREDIT_BYTES_MIN, DATA_OVERHEAD_BYTES, WINDOW_BYTES } from "./frames.ts";
 import type { InputTotal } from "./input-log.ts";
 import { InputLog } from "./input-log.ts";
@@ -21,6 +21,8 @@ export interface StreamOwner {
   needsLink(stream: Stream): void;
   /** Called when the stream begins or ceases to wait for replies that another node could give. */
   waits(stream: Stream, isWaiting: boolean): void;
+  /** Called when the stream begins or ceases to receive messages on a link. */
+  listens(stream: Stream, isListening: boolean): void;
   /** True if new streams use this link. Idle streams leave the others. */
   isCurrent(link: Link<Stream>): boolean;
   closed(stream: Stream): void;
@@ -52,12 +54,15 @@ export class Stream implements PipeEvents, LinkedStream {
   #uncredited = 0;
   #isCongested = false;
   #isPaused = false;
-  #isWaiting = false;
   #hasInputEnded = false;
   #isEndSent = false;
   #hasGivenUp = false;
   #isClosed = false;
   #isNew = true;
+  #login: Login | null = null;
+  // As last reported to the owner.
+  #isWaiting = false;
+  #listens = false;
 
   constructor(owner: StreamOwner, pipe: Pipe, port: number) {
     this.#owner = owner;
@@ -120,6 +125,9 @@ export class Stream implements PipeEvents, LinkedStream {
   attach(link: Link<Stream>): void {
     this.#link = link;
     this.#handle = link.add(this);
+    // A password may change. Under another user, a resent command would have another name and run again.
+    const login = this.#owner.ports.login();
+    if (this.#isNew || login?.user === this.#login?.user) this.#login = login;
     this.#isNew = false;
     this.#sent = this.#restart;
     this.#window = WINDOW_BYTES;
@@ -131,7 +139,7 @@ export class Stream implements PipeEvents, LinkedStream {
       handle: this.#handle,
       id: this.#id,
       port: this.#port,
-      login: this.#owner.ports.login(),
+      login: this.#login,
       state: this.#state,
       cursor: this.#cursor,
       restart: this.#restart,
@@ -266,6 +274,9 @@ export class Stream implements PipeEvents, LinkedStream {
   }
 
   #noteWaiting(): void {
+    const listens = this.#link !== null && this.#isListening && this.isResumable;
+    if (listens !== this.#listens) this.#owner.listens(this, listens);
+    this.#listens = listens;
     const isWaiting = this.#link !== null && this.#answered < this.#sent && this.isResumable;
     if (isWaiting === this.#isWaiting) return;
     this.#isWaiting = isWaiting;

@@ -1,0 +1,211 @@
+/** A real agent in virtual time, with scripted nodes that echo their input. */
+import { Agent } from "../../src/agent/agent.ts";
+import type { Login, NodeFrame, OpenFrame, StatusFrame } from "../../src/agent/frames.ts";
+import {
+  AGENT_FRAME_BYTES_MAX,
+  decodeAgentFrame,
+  FrameSplitter,
+  LINK_ACCEPTED,
+  LINK_REQUEST,
+  writeFrame,
+} from "../../src/agent/frames.ts";
+import type { AgentEvent, Pipe, PipeEvents } from "../../src/agent/ports.ts";
+import { present } from "../../src/base/assert.ts";
+import { ByteWriter } from "../../src/base/bytes.ts";
+import { Prng } from "../../src/base/prng.ts";
+import { EventQueue } from "../sim/event-queue.ts";
+import { NodeClock } from "../sim/host/node-clock.ts";
+import { SimProcess } from "../sim/host/process.ts";
+
+const DELAY_US = 200;
+
+const ignore = (): void => undefined;
+
+const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString("latin1");
+
+export class FakeNode {
+  readonly address: string;
+  readonly process: SimProcess;
+  status: Pick<StatusFrame, "cluster" | "state" | "hasReceipts" | "stalledMs"> = {
+    ...{ cluster: "one", state: "ready", hasReceipts: true, stalledMs: 0 },
+  };
+  isOlderRelease = false;
+  isUp = true;
+  readonly opened: OpenFrame[] = [];
+  /** What has arrived outside of links. */
+  relayed = "";
+  readonly #resets = new Set<() => void>();
+
+  constructor(address: string, events: EventQueue) {
+    this.address = address;
+    this.process = new SimProcess(events, { turnUs: 0 }, ignore);
+  }
+
+  become(status: Partial<FakeNode["status"]>): void {
+    this.status = { ...this.status, ...status };
+  }
+
+  freeze(ms: number): void {
+    this.process.pause(ms * 1000);
+  }
+
+  kill(): void {
+    this.isUp = false;
+    for (const reset of this.#resets) reset();
+  }
+
+  accept(agent: SimProcess, events: PipeEvents): Pipe {
+    let isOpen = true;
+    const down = (task: () => void): void => void agent.post(DELAY_US, () => isOpen && task());
+    const up = (task: () => void): void =>
+      void this.process.post(DELAY_US, () => this.#resets.has(reset) && task());
+    const reset = (): void => {
+      this.#resets.delete(reset);
+      down(() => events.failed("the connection was reset"));
+    };
+    const close = (): void => void (isOpen = false);
+    const reply = (bytes: Uint8Array): void => down(() => events.data(bytes));
+    let received = (bytes: Uint8Array): void => {
+      const text = textOf(bytes);
+      if (text === LINK_REQUEST && !this.isOlderRelease) received = this.#link(reply);
+      else reply(Buffer.from(this.#plainReply(text), "latin1"));
+    };
+    this.#resets.add(reset);
+    if (!this.isUp) reset();
+    return {
+      write: (bytes) => (up(() => received(bytes)), true),
+      end: () => up(() => down(() => events.ended())),
+      ...{ close, destroy: close, pause: ignore, resume: ignore },
+    };
+  }
+
+  #plainReply(text: string): string {
+    if (text === LINK_REQUEST) return "-ERR unknown subcommand 'LINK'\r\n";
+    this.relayed += text;
+    if (!text.includes("AUTH")) return text;
+    return text.includes("secret") ? "+OK\r\n" : "-WRONGPASS invalid password\r\n";
+  }
+
+  #link(reply: (bytes: Uint8Array) => void): (bytes: Uint8Array) => void {
+    const splitter = new FrameSplitter(AGENT_FRAME_BYTES_MAX);
+    const offsets = new Map<number, number>();
+    const send = (frame: NodeFrame): void => {
+      const writer = new ByteWriter();
+      writeFrame(writer, frame);
+      reply(writer.take());
+    };
+    const report = (): void =>
+      send({ kind: "status", isReply: true, node: 1, stamp: 0, ...this.status });
+    reply(Buffer.from(LINK_ACCEPTED));
+    report();
+    return (chunk) =>
+      void splitter.push(chunk, (body) => {
+        const frame = present(decodeAgentFrame(body), "the agent's frames are valid");
+        if (frame.kind === "probe") report();
+        else if (frame.kind === "end")
+          send({ kind: "close", handle: frame.handle, reason: "ended", error: "" });
+        else if (frame.kind === "open") {
+          this.opened.push(frame);
+          offsets.set(frame.handle, frame.restart);
+        } else if (frame.kind === "data") {
+          const { handle, bytes } = frame;
+          const answered = (offsets.get(handle) ?? 0) + bytes.length;
+          offsets.set(handle, answered);
+          send({
+            ...{
+              kind: "out",
+              handle,
+              answered,
+              restart: answered,
+              state: null,
+              cursor: null,
+              bytes,
+            },
+            ...{ isResumable: true, isListening: textOf(bytes) === "SUBSCRIBE" },
+          });
+        }
+        return true;
+      });
+  }
+}
+
+export interface FakeClient {
+  received: string;
+  isClosed: boolean;
+  send(text: string): void;
+}
+
+export class FakeCluster {
+  readonly events = new EventQueue();
+  readonly nodes: readonly FakeNode[];
+
+  constructor(size = 3) {
+    this.nodes = Array.from(
+      { length: size },
+      (_, index) => new FakeNode(`node${index}`, this.events),
+    );
+  }
+
+  node(address: string | undefined): FakeNode {
+    return present(this.nodes.find((node) => node.address === address) ?? null, "the node exists");
+  }
+
+  pass(ms: number): void {
+    this.events.runUntil(this.events.nowUs + ms * 1000);
+  }
+}
+
+export class VirtualAgent {
+  readonly core: Agent;
+  readonly process: SimProcess;
+  readonly log: AgentEvent[] = [];
+  login: Login | null = null;
+  readonly #cluster: FakeCluster;
+
+  constructor(cluster: FakeCluster, seed = "agent") {
+    const random = new Prng(seed);
+    const clock = new NodeClock(cluster.events, {
+      monotonicMs: 0,
+      wallMs: 0,
+      ppm: 0,
+      onReading: ignore,
+    });
+    this.#cluster = cluster;
+    this.process = new SimProcess(cluster.events, { turnUs: 0 }, ignore);
+    this.core = new Agent(
+      cluster.nodes.map(({ address }) => address),
+      {
+        ...{ clock, scheduler: this.process.scheduler(clock), login: () => this.login },
+        dial: (address, events) => cluster.node(address).accept(this.process, events),
+        random: () => random.next() / 2 ** 32,
+        randomBytes: (count) => String(random.next()).padEnd(count, "."),
+        report: (event) => void this.log.push(event),
+      },
+    );
+  }
+
+  get moves(): Extract<AgentEvent, { kind: "moved" }>[] {
+    return this.log.filter((event) => event.kind === "moved");
+  }
+
+  /** The node for new connections. */
+  get node(): FakeNode {
+    return this.#cluster.node(this.moves.at(-1)?.to);
+  }
+
+  /** Opens a connection, and sends `text` on it. */
+  connect(text: string): FakeClient {
+    const client: FakeClient = {
+      ...{ received: "", isClosed: false },
+      send: (more) => void this.process.post(0, () => events.data(Buffer.from(more, "latin1"))),
+    };
+    const close = (): void => void (client.isClosed = true);
+    const pipe: Pipe = {
+      write: (bytes) => ((client.received += textOf(bytes)), true),
+      ...{ close, destroy: close, end: close, pause: ignore, resume: ignore },
+    };
+    const events = this.core.accept(pipe, 0);
+    client.send(text);
+    return client;
+  }
+}
