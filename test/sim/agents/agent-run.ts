@@ -165,6 +165,7 @@ export class AgentRun implements AppWorld {
     this.#pauseMsMax = PAUSE_MS_MAX.usual;
     for (const node of this.#random.shuffle([...this.#cluster.nodes])) {
       const { life } = node;
+      this.#until(() => this.#unreadiness());
       this.#inject("restart", node, 0);
       this.#until(() =>
         node.life > life ? this.#unreadiness() : `node ${node.id} has not restarted`,
