@@ -3,7 +3,7 @@
  * receipts is full. The last two raise the horizon of its user [S1].
  */
 import type { CommandName } from "../../base/command-name.ts";
-import type { WallMillis } from "../../base/ids.ts";
+import type { Millis, WallMillis } from "../../base/ids.ts";
 import {
   EXPIRED_PER_ENTRY_MAX,
   RECEIPT_KEPT_MS,
