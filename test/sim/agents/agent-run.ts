@@ -29,6 +29,7 @@ import { isFailure, Ledger } from "./ledger.ts";
 import { inject, SILENT_FAULTS } from "./node-faults.ts";
 import type { ChaosFault, Theme } from "./scenario.ts";
 import { CHAOS_FAULTS, drawShape, drawTheme, NODE_FAULTS } from "./scenario.ts";
+import { LEAVING_NODES, startSplit } from "./split.ts";
 import { Wires } from "./wires.ts";
 import { KEYS, TEAMS } from "./workloads.ts";
 
@@ -117,6 +118,7 @@ export class AgentRun implements AppWorld {
       rolling: () => this.#restartAll(),
       overload: () => this.#overload(),
       chaos: () => this.#chaos(),
+      split: () => this.#split(),
     };
     scenes[this.#theme]();
     cluster.operator.stop();
@@ -134,7 +136,8 @@ export class AgentRun implements AppWorld {
   }
 
   disturbed(what: string): void {
-    if (this.#theme !== "chaos") throw new NotAlive(`a single fault is invisible: ${what}`);
+    if (this.#theme !== "chaos" && this.#theme !== "split")
+      throw new NotAlive(`a single fault is invisible: ${what}`);
   }
 
   waited(ms: number, what: () => string): void {
@@ -206,6 +209,13 @@ export class AgentRun implements AppWorld {
     injector.heal();
   }
 
+  #split(): void {
+    const unrest = startSplit(this.#cluster, this.#random.split("split"), TENANT.user);
+    if (this.#random.chance(1, 2)) this.#chaos();
+    this.#until(unrest);
+    this.#pass(2_000);
+  }
+
   #finish(): void {
     const reached = (state: Application["state"]) => (): string | null => {
       const late = this.#applications.find((application) => application.state !== state);
@@ -271,8 +281,9 @@ export class AgentRun implements AppWorld {
       host.moves += 1;
       if (event.from !== null) this.tally.add("agent moves");
     };
+    const isLeaving = this.#theme === "split" && index > 0;
     const agent = new Agent(
-      this.#cluster.nodes.map(({ id }) => String(id)),
+      (isLeaving ? LEAVING_NODES : this.#cluster.nodes.map(({ id }) => id)).map(String),
       {
         ...{ clock, scheduler: process.scheduler(clock), login: () => login, report },
         random: () => random.next() / 2 ** 32,
@@ -315,7 +326,12 @@ export class AgentRun implements AppWorld {
     const random = this.#random;
     for (const team of random.shuffle([...TEAMS]).slice(0, 4)) {
       const database = random.pick(["0", "0", "3", "tenant", "tenant"]);
-      const hosts = this.#hosts.filter(({ login }) => login === null || database === "tenant");
+      // In a split, the first agent stays with the old cluster, and the others follow the tenant.
+      const hosts = this.#hosts.filter(({ login }, index) =>
+        this.#theme === "split"
+          ? index > 0 === (database === "tenant")
+          : login === null || database === "tenant",
+      );
       const ledger = new Ledger();
       for (const workload of team) {
         const { agent, process, login } = random.pick(hosts);

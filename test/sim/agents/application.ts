@@ -1,6 +1,7 @@
 /** Runs one simulated application: it connects to its agent, repeats a workload, and reconnects if it must. */
 import type { Agent } from "../../../src/agent/agent.ts";
 import type { Prng } from "../../../src/base/prng.ts";
+import { MOVED, OVERTAKEN } from "../../../src/machine/error-replies.ts";
 import { isErrorReply } from "../../../src/resp/reply-parser.ts";
 import type { EventQueue } from "../event-queue.ts";
 import type { SimProcess } from "../host/process.ts";
@@ -52,9 +53,6 @@ export interface AppParts {
   readonly setUp: readonly Command[];
   readonly ledger: Ledger;
 }
-
-/** A pipeline gets these errors instead of being reordered by a resend or a slot move. */
-const OUT_OF_ORDER = /^TRYAGAIN (a later command|hash slots of this command are moving)/;
 
 export class Application implements ConnectionOwner {
   readonly name: string;
@@ -150,16 +148,19 @@ export class Application implements ConnectionOwner {
       if (this.#workload.isPinned !== true) {
         const waitedMs = this.nowMs - sentAtMs - (this.#workload.blocksMs ?? 0);
         world.waited(waitedMs, () => `${name} for ${shown()}`);
-        for (const result of results) this.#noteError(result, step.length > 1);
+        for (const [index, result] of results.entries()) this.#noteError(result, step.slice(index));
       }
       this.#continue(results);
     });
   }
 
-  #noteError(result: Result, isPipelined: boolean): void {
+  #noteError(result: Result, [[verb] = [], ...later]: readonly Command[]): void {
     if (result === undefined || !isErrorReply(result)) return;
     this.world.tally.add("agent errors");
-    if (!(isPipelined && OUT_OF_ORDER.test(result.text)))
-      this.world.disturbed(`${this.name} got ${result.text}`);
+    // A pipeline gets these errors instead of being reordered by a resend or a slot move.
+    const isOrderKept =
+      result.text === MOVED.text || (result.text === OVERTAKEN.text && verb === "GET");
+    if (!isOrderKept || later.length === 0)
+      this.world.disturbed(`${this.name} got ${result.text} for ${verb}`);
   }
 }

@@ -8,6 +8,7 @@ import type { Swarm } from "../swarm.ts";
  * - `rolling`: all nodes restart gracefully, one after another. The same holds.
  * - `overload`: all nodes keep stalling, but none fails. The agents must not keep moving.
  * - `chaos`: faults overlap. Connections may close and get errors, but every reply must be true.
+ * - `split`: the tenant leaves with three nodes, while nodes fail. The same holds.
  */
 export type Theme = Exclude<NonNullable<Swarm["agents"]>, "any">;
 
@@ -32,7 +33,13 @@ export const CHAOS_FAULTS = [
 
 export type ChaosFault = (typeof CHAOS_FAULTS)[number];
 
+const WITH_SPLIT: Partial<Swarm> = {
+  ...{ split: true, nodes: 6, groups: 1, placement: "bootstrap", replicas: 3 },
+  ...{ moves: false, ticks: 2_000, quietMs: 60_000 },
+};
+
 export function drawTheme(random: Prng): Theme {
+  if (random.chance(1, 30)) return "split";
   if (random.chance(1, 8)) return random.pick(["rolling", "overload"] as const);
   return random.pick(["single", "chaos"] as const);
 }
@@ -57,5 +64,6 @@ export function drawShape(random: Prng, theme: Theme): Partial<Swarm> {
     reads: isChaos ? random.pick(["quorum", "lease"] as const) : "quorum",
     checkpointBytes: isForgetful ? 5_000 : CHECKPOINT_LOG_BYTES,
     keptEntries: isForgetful ? 8 : CATCH_UP_ENTRIES_MAX,
+    ...(theme === "split" && WITH_SPLIT),
   };
 }

@@ -80,7 +80,7 @@ export class SimCluster implements World, FaultyWorld {
       options: {
         ...{ mode, lateOdds, lossOdds, doubleOdds, leastUs: 50, mostUs: swarm.delayUsMost },
         ...{ lateUs: 400_000, patienceUs: swarm.linkPatienceMs * 1000, redialUs: 30_000 },
-        checksMembers: true,
+        checksMembers: !swarm.split,
       },
       ...{ tally, trace },
     });

@@ -70,6 +70,11 @@ export class FrontEnd implements NodeFrontEnd {
       onAnswered: () => server.flush(),
       tenantMeter: server.traffic,
       tenantDemand: () => server.traffic.report(),
+      onSplit: () => {
+        for (const connection of server.dataConnections()) {
+          if (node.core?.routes.databaseError(connection.session.db) !== null) connection.kill();
+        }
+      },
       onSessionsLost: () => {
         for (const connection of server.dataConnections()) {
           if ((connection.session.lockSession?.touched.size ?? 0) > 0) connection.kill();
