@@ -11,6 +11,7 @@ import * as vectors from "./vectors.ts";
 const DIGESTS = [
   [12, "2c27c8d3cae0c263280d4017a0098aed68979301"],
   [13, "6a19907ca39be5ce2ed7299336c59f856c7cf10d"],
+  [14, "2354d6f73abee74f41fc3dee79fb8f5b891d6c62"],
 ] as const;
 
 const BODIES = [...Object.values(vectors).flat(), ...clientScripts]
