@@ -203,7 +203,10 @@ suite("cli/init", (test) => {
         [formatPeers(peers), joins, password],
         [formatPeers(old.peers), false, old.password],
       );
-      assert.equal(files.read("node-3/install.sh").match(/\w+\.signal/g), ["restore.signal"]);
+      assert.equal(
+        [...new Set(files.read("node-3/install.sh").match(/\w+\.signal/g))],
+        ["restore.signal"],
+      );
     });
   });
 

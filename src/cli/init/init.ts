@@ -199,8 +199,14 @@ function installSteps(directory: Directory, members: readonly Member[], option =
   return steps.length === 0 ? [] : ["", "Install each node's directory on its machine:", ...steps];
 }
 
-function clientSteps({ clients }: Deployment, change: string): string[] {
-  return ["", `Give all clients the new ${change}, and install these again: ${clients.join(", ")}`];
+function clientSteps({ clients }: Deployment, change: "addresses" | "ca.pem"): string[] {
+  return [
+    "",
+    `Give all clients the new ${change}, and install these again: ${clients.join(", ")}`,
+    ...(change === "addresses"
+      ? ["Then restart each agent, because it reads its addresses only at startup."]
+      : []),
+  ];
 }
 
 function shellWord(text: string): string {

@@ -1,6 +1,6 @@
 /** The texts of a node's directory, other than its certificates and password. */
 import { isIP } from "node:net";
-import { BOOTSTRAP_SIGNAL, RESTORE_SIGNAL } from "../../storage/format.ts";
+import { BOOTSTRAP_SIGNAL, DATA_FILE, RESTORE_SIGNAL } from "../../storage/format.ts";
 import { peersOf, type Cluster, type Member } from "./cluster.ts";
 import type { Files } from "./directory.ts";
 import { installChecks, installFiles, SANDBOX } from "./systemd.ts";
@@ -9,6 +9,8 @@ export const NODE_CONF = "node.conf";
 
 /** How a node's empty data directory becomes part of the cluster. */
 export type FirstStart = "bootstrap" | "restore" | "join";
+
+const DATA = "/var/lib/paxlock";
 
 const OWN_START = "# This node.";
 const OWN_OPTIONS =
@@ -20,7 +22,7 @@ export function sharedOptions({ ports }: Cluster): string {
 paths-relative-to config-file
 
 # Mount the node's disk here. The unit lets the node write nowhere else.
-dir /var/lib/paxlock
+dir ${DATA}
 
 # A node that has lost its data exits, so that it cannot start a second cluster.
 bootstrap no
@@ -89,13 +91,19 @@ function installScript({ id, host }: Member, start: FirstStart): string {
       ? `[ $# = 0 ] || fail "this node joins a running cluster, so the script takes no argument"
 paxlock check --config ${NODE_CONF}`
       : `case "$*" in
-  "") paxlock check --config ${NODE_CONF} ;;
+  "")
+    [ -e ${DATA}/${DATA_FILE} ] || [ -e ${DATA}/${signal} ] ||
+      fail "${DATA} holds no data. If node ${id} has lost its disk, use paxlock init --replace ${id}. Add --bootstrap only at the first start of the cluster"
+    paxlock check --config ${NODE_CONF}
+    ;;
   --bootstrap) paxlock check --config ${NODE_CONF} --bootstrap yes ;;
   *) fail "the only option is --bootstrap" ;;
 esac`;
   const bootstrap = `
 # The node deletes this file once the cluster has formed.
-[ $# = 0 ] || install -o "$user" -g "$group" -m 600 /dev/null /var/lib/paxlock/${signal}
+if [ $# = 1 ] && [ ! -e ${DATA}/${DATA_FILE} ]; then
+  install -o "$user" -g "$group" -m 600 /dev/null ${DATA}/${signal}
+fi
 `;
   const usage = `# Add --bootstrap at the first start of the cluster, and never again.\n`;
   return `#!/bin/sh
@@ -106,7 +114,7 @@ ${firstStart}
 
 ${installFiles("paxlock", NODE_CONF, ["password", "ca.pem", "node.key", "node.pem", "backup.sh"])}
 user=$(id -u paxlock)
-install -d -o "$user" -g "$group" -m 700 /var/lib/paxlock /var/backups/paxlock
+install -d -o "$user" -g "$group" -m 700 ${DATA} /var/backups/paxlock
 ${start === "join" ? "" : bootstrap}
 install -m 644 -t /etc/systemd/system paxlock.service paxlock-backup.service paxlock-backup.timer
 systemctl daemon-reload
