@@ -9,6 +9,7 @@ import type { Reply } from "../../../src/base/reply.ts";
 import { isError } from "../../../src/base/reply.ts";
 import { OVERTAKEN, STAMP_IN_FUTURE, STAMP_TOO_OLD } from "../../../src/machine/error-replies.ts";
 import { isWrite } from "../../../src/machine/operations/table.ts";
+import { LEASE_MS_MAX } from "../disaster/lease-clients.ts";
 import type { FaultyWorld } from "../fault-injector.ts";
 import { WALL_START_MS } from "../sim-node.ts";
 import type { Command } from "./command.ts";
@@ -19,7 +20,7 @@ const STEP_MS_MOST = 12;
 const PIPELINE_MAX = 8;
 
 /** The errors of a stream's clock. The nodes' clocks are up to 100 seconds ahead of one without an error. */
-const CLOCK_ERRORS_MS = [0, 0, 0, 0, -50, -400, 60_000];
+const CLOCK_ERRORS_MS = [0, 0, 0, 0, -50, -400, 105_000];
 
 export class Stream {
   readonly workload: Workload;
@@ -44,7 +45,9 @@ export class Stream {
   constructor(world: FaultyWorld, random: Prng, id: number) {
     this.#world = world;
     this.#random = random;
-    this.workload = new Workload(random.split("workload"), id);
+    // A recovery waits for the longest lease.
+    const leaseMs = world.swarm.recovery === "off" ? 3_600_000 : LEASE_MS_MAX;
+    this.workload = new Workload(random.split("workload"), id, leaseMs);
     this.#clockErrorMs = random.pick(CLOCK_ERRORS_MS);
     this.#patienceMs = random.pick([20, 100, 400]);
     // A clock that is far ahead would stop the other streams of its user for the rest of the run.

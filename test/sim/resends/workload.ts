@@ -19,8 +19,6 @@ const IN_ORDER = "commands on one key keep their order [S4]";
 /** No other client uses this database. */
 const db = 15;
 
-const LEASE_MS = 3_600_000;
-
 const UNLOCK =
   'if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end';
 
@@ -49,12 +47,15 @@ export class Workload {
   readonly commands: Command[] = [];
   readonly #random: Prng;
   readonly #prefix: string;
+  readonly #leaseMs: number;
   readonly #logs: readonly [Log, Log, Log];
   readonly #increments: Command[] = [];
   readonly #checks: ((inspect: Inspect) => void)[] = [];
   #last = 0;
 
-  constructor(random: Prng, id: number) {
+  /** {@link checkEffects} needs a lease that outlasts the run. */
+  constructor(random: Prng, id: number, leaseMs: number) {
+    this.#leaseMs = leaseMs;
     this.#random = random;
     this.#prefix = `stream${id}`;
     const log = (name: string): Log => new Log(`${this.#prefix}:${name}`, name !== "undeclared");
@@ -175,7 +176,7 @@ export class Workload {
 
   #lockAndUnlock(): void {
     const [key, owner] = [this.#newKey(), this.#unique()];
-    const take = this.#add({ ...lock(key, owner, LEASE_MS), db });
+    const take = this.#add({ ...lock(key, owner, this.#leaseMs), db });
     const release = this.#add(script(UNLOCK, [key], [owner]));
     this.#checks.push((inspect) => {
       if (take.results.includes(null)) fail(AT_MOST_ONCE, "it met its own lock", take);
@@ -188,7 +189,7 @@ export class Workload {
   /** A second run would add a hold, and a withdrawal by the node that the agent has left would release the lock. */
   #acquire(): void {
     const [key, owner] = [this.#newKey(), this.#unique()];
-    const terms = { db, ttlMs: LEASE_MS, waitMs: 0, reentrant: true };
+    const terms = { db, ttlMs: this.#leaseMs, waitMs: 0, reentrant: true };
     const command = this.#add(acquire(key, owner, terms));
     this.#checks.push((inspect) => {
       const isHeld = inspect({ kind: "get", db, key }) === owner;
