@@ -11,7 +11,7 @@ const UPKEEP: ReadonlySet<Operation["kind"]> = new Set([
 
 export function excessOf(plan: Plan, session: Pick<Session, "lastCommand" | "watched">): Excess {
   const { kind } = plan;
-  // A client may have to set up a new connection, or queue a transaction, before it can release a lock.
+  // A client may have to resume its session, or queue a transaction, before it can release a lock.
   if (kind === "reply" || kind === "lock-session") return "admit";
   if (kind === "subscription") return plan.verb.endsWith("unsubscribe") ? "admit" : "refuse";
   if (kind === "script") return plan.readOnly ? "refuse" : "delay";

@@ -74,7 +74,10 @@ export class TenantTraffic implements TenantMeter {
     if (nowMs - this.#readAtMs >= READ_MS) this.#readReports(nowMs, false);
     const flow = this.flows.get(db === 0 || session.isVisitor ? session.user : db);
     if (plan.kind !== "reply" && this.flows.activate(flow, nowMs)) this.#tellSoon();
-    const limit = db === 0 || session.rated === "none" ? null : this.port?.tenants.rate(db);
+    // Logins, PING and other commands that this node answers by itself are free, unless MULTI has queued them.
+    const isFree =
+      session.rated === "none" || (plan.kind === "reply" && session.transaction === null);
+    const limit = db === 0 || isFree ? null : this.port?.tenants.rate(db);
     let delayMs = 0;
     let refusal: ErrorReply | null = null;
     if (limit) {
