@@ -136,7 +136,7 @@ suite(
       assert.equal(
         found.sort(),
         below
-          .filter((folder) => folder !== "base")
+          .filter((folder) => folder !== "base" && folder !== "agent")
           .map((folder) => `layer-client: src/client/a.ts -> src/${folder}/a.ts`)
           .sort(),
       );

@@ -1,0 +1,143 @@
+/** Runs the agent inside a Node.js application, as a connector of ioredis 5 or 6. */
+import type { Duplex } from "node:stream";
+import type { ConnectionOptions } from "node:tls";
+import { Agent } from "../agent/agent.ts";
+import type { AgentEvent } from "../agent/ports.ts";
+import { formatEndpoint, parseEndpoint } from "../base/address.ts";
+import type { Millis } from "../base/ids.ts";
+import { dialNode, forwardEvents, pipeOf, SYSTEM_PORTS } from "./agent-sockets.ts";
+import { StreamEnd } from "./stream-pair.ts";
+
+/** The value of ioredis's option `Connector`. Its instance type is `never`, to fit the class of every ioredis version. */
+export type AgentConnector = new (options: unknown) => never;
+
+/** How long the commands of the last connection may still run after it has closed. */
+const STOP_MS: Millis = 1_000;
+
+/** The options of ioredis that a connector applies. `tls` is true for a `rediss://` URL. */
+interface RedisOptions {
+  readonly tls?: ConnectionOptions | boolean | null;
+  readonly disconnectTimeout?: Millis;
+}
+
+type OnError = (error: Error) => void;
+
+/**
+ * Returns a connector with which an ioredis client survives the failure of any node, and runs each request once:
+ *
+ *     const Connector = agentConnector(["10.0.0.1:6379", "10.0.0.2:6379", "10.0.0.3:6379"]);
+ *     const redis = new Redis({ Connector, tls, username, password });
+ *
+ * Clients with the same connector and the same `tls` object, such as duplicates, share their connections to the nodes.
+ * Throws a `TypeError` unless each address is `host:port`.
+ */
+export function agentConnector(addresses: readonly string[]): AgentConnector {
+  const nodes = checkedAddresses(addresses);
+  const agents = new Map<ConnectionOptions | boolean, SharedAgent>();
+
+  function open(tls: ConnectionOptions | boolean, onError: OnError): Duplex {
+    const shared = agents.get(tls) ?? new SharedAgent(nodes, tls, () => agents.delete(tls));
+    agents.set(tls, shared);
+    return shared.open(onError);
+  }
+
+  class Connector {
+    readonly #options: RedisOptions;
+    #stream: Duplex | null = null;
+    #attempt: object | null = null;
+
+    constructor(options: RedisOptions) {
+      this.#options = options;
+    }
+
+    check(): boolean {
+      return true;
+    }
+
+    async connect(emit: (event: "error", error: Error) => void): Promise<Duplex> {
+      const attempt = (this.#attempt = {});
+      // ioredis expects a failure if it disconnects in the tick in which it connects.
+      await new Promise((resolve) => process.nextTick(resolve));
+      if (this.#attempt !== attempt) throw new Error("Connection is closed.");
+      return (this.#stream = open(this.#options.tls ?? false, (error) => emit("error", error)));
+    }
+
+    disconnect(): void {
+      this.#attempt = null;
+      const stream = this.#stream;
+      if (stream === null || stream.destroyed) return;
+      const timer = setTimeout(() => stream.destroy(), this.#options.disconnectTimeout);
+      stream.once("close", () => clearTimeout(timer)).end();
+    }
+  }
+  return Connector as AgentConnector;
+}
+
+function checkedAddresses(addresses: readonly string[]): string[] {
+  if (!(addresses instanceof Array) || addresses.length === 0)
+    throw new TypeError('agentConnector needs a list of addresses, such as ["10.0.0.1:6379"]');
+  const nodes = addresses.map((address, index) => {
+    const parsed = /[/@]/.test(address) ? null : parseEndpoint(address);
+    if (parsed?.ok === true) return formatEndpoint(parsed.endpoint);
+    const problem =
+      parsed?.problem ?? "is a URL; write host:port, and give ioredis the other parts";
+    throw new TypeError(`address ${index + 1} of agentConnector ${problem}`);
+  });
+  return [...new Set(nodes)];
+}
+
+/** An agent that runs while it has connections, so that it keeps the process alive no longer than a socket would. */
+class SharedAgent {
+  readonly #agent: Agent;
+  readonly #onUnused: () => void;
+  #connections = 0;
+  /** The last problem of each address since the agent has found a node. */
+  readonly #problems = new Map<string, string>();
+  /** Belongs to the connection that the agent has closed last. The agent reports the reason directly afterwards. */
+  #onClosed: OnError | null = null;
+
+  constructor(nodes: readonly string[], tls: ConnectionOptions | boolean, onUnused: () => void) {
+    const options = { tls: tls === false ? undefined : tls === true ? {} : tls };
+    this.#onUnused = onUnused;
+    this.#agent = new Agent(nodes, {
+      ...SYSTEM_PORTS,
+      dial: (address, events) => {
+        const socket = dialNode(address, options);
+        forwardEvents(socket, events);
+        return pipeOf(socket);
+      },
+      login: () => null,
+      report: (event) => this.#note(event),
+    });
+  }
+
+  open(onError: OnError): Duplex {
+    const [client, server] = StreamEnd.pair();
+    const pipe = pipeOf(server);
+    const close = (): void => {
+      this.#onClosed = onError;
+      pipe.close();
+    };
+    forwardEvents(server, this.#agent.accept({ ...pipe, close }, 0));
+    this.#connections += 1;
+    server.once("close", () => {
+      this.#connections -= 1;
+      if (this.#connections > 0) return;
+      this.#onUnused();
+      const limit = setTimeout(() => this.#agent.destroy(), STOP_MS);
+      this.#agent.stop(() => clearTimeout(limit));
+    });
+    return client;
+  }
+
+  /** A node's problem is an error only if it closes a connection. */
+  #note(event: AgentEvent): void {
+    if (event.kind === "moved") this.#problems.clear();
+    if (event.kind === "unusable") this.#problems.set(event.address, event.problem);
+    if (event.kind !== "connection-closed") return;
+    const problems = [...this.#problems].map(([address, text]) => `cannot use ${address}: ${text}`);
+    const error = new Error([`the connection was closed: ${event.reason}`, ...problems].join("; "));
+    const onClosed = this.#onClosed;
+    process.nextTick(() => onClosed?.(error));
+  }
+}

@@ -1,0 +1,119 @@
+/** The ioredis connector of `paxlock/client`, with both major versions of ioredis. */
+import { once } from "node:events";
+import { Redis } from "ioredis";
+import { Redis as Redis5 } from "ioredis5";
+import * as assert from "uvu/assert";
+import { agentConnector } from "../../src/client/index.ts";
+import { ManagedProcess } from "../support/managed-process.ts";
+import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
+import { withPaxlock } from "../support/paxlock-process.ts";
+import { freePort } from "../support/ports.ts";
+import { suite } from "../support/suite.ts";
+import { until } from "../support/until.ts";
+
+suite(
+  "agent/connector",
+  (test) => {
+    test("clients and their duplicates notice neither restarts nor kills, and no request runs twice", async () => {
+      await withPaxlockCluster({}, async (cluster) => {
+        const Connector = agentConnector(
+          cluster.ids.map((id) => `127.0.0.1:${cluster.clientPort(id)}`),
+        );
+        const [six, five] = [new Redis({ Connector }), new Redis5({ Connector })];
+        const subscriber = five.duplicate();
+        const clients = [six, six.duplicate(), five as unknown as Redis];
+        const problems: unknown[] = [];
+        const messages: string[] = [];
+        for (const client of [...clients, subscriber as unknown as Redis]) {
+          client.on("error", (error) => problems.push(error));
+          client.on("close", () => problems.push("closed"));
+        }
+        const stop = new AbortController();
+        const counts = clients.map(() => 0);
+        const count = async (client: Redis, index: number): Promise<void> => {
+          for (let next = 1; !stop.signal.aborted; next += 1) {
+            assert.is(await client.incr(`count:${index}`), next);
+            counts[index] = next;
+          }
+        };
+        try {
+          await subscriber.on("message", (_, text) => messages.push(text)).subscribe("news");
+          const loops = Promise.all(clients.map(count)).catch((error: unknown) =>
+            problems.push(error),
+          );
+          const untilServed = async (): Promise<void> => {
+            const before = [...counts];
+            await until("all clients make progress", () => {
+              assert.equal(problems, []);
+              return counts.every((value, index) => value > (before[index] ?? 0) + 2);
+            });
+          };
+          for (const fault of ["restart", "kill"] as const) {
+            await untilServed();
+            const node = await until("a node has the streams", async () => {
+              for (const id of cluster.ids)
+                if (((await cluster.status(id))?.agents?.streams ?? 0) >= 3)
+                  return cluster.node(id);
+              return null;
+            });
+            await node[fault]();
+            await untilServed();
+            if (fault === "restart") await cluster.untilWell();
+          }
+          stop.abort();
+          await loops;
+          await six.eval("return redis.call('publish', 'news', 'once')", 0);
+          await until("the message arrives", () => messages.length > 0);
+          const large = "x".repeat(500_000);
+
+          assert.equal([await five.echo(large), messages, problems], [large, ["once"], []]);
+        } finally {
+          stop.abort();
+          for (const client of [...clients, subscriber]) client.disconnect();
+        }
+      });
+    });
+
+    test("the process exits after the last client has quit or disconnected", async () => {
+      await withPaxlock({ args: ["--requirepass", "secret"] }, async ({ port }) => {
+        const source = `
+          import { Redis } from "ioredis";
+          import { Redis as Redis5 } from "ioredis5";
+          import { agentConnector } from "./src/client/index.ts";
+          const options = { Connector: agentConnector(["127.0.0.1:${port}"]), password: "secret" };
+          for (const Client of [Redis, Redis5]) {
+            new Client(options).disconnect();
+            const one = new Client(options);
+            const other = one.duplicate();
+            console.log(await one.incr("count"), await one.quit(), await other.incr("count"));
+            other.blpop("never", 0).catch(() => undefined);
+            other.disconnect();
+          }`;
+        const args = ["--import", "tsx", "--input-type=module", "-e", source];
+        const cwd = new URL("../../", import.meta.url).pathname;
+        const program = new ManagedProcess({ command: process.execPath, args, cwd });
+
+        assert.is((await program.waitForExit(30_000)).code, 0, program.describe());
+        assert.equal([program.stdout, program.stderr], ["1 OK 2\n3 OK 4\n", ""]);
+      });
+    });
+
+    test("without any node, the client's error names each address and its problem", async () => {
+      const address = `127.0.0.1:${await freePort()}`;
+      const redis = new Redis({ Connector: agentConnector([address]) });
+
+      const [error] = (await once(redis, "error")) as [Error];
+      redis.disconnect();
+
+      assert.match(error.message, "no node was available");
+      assert.match(error.message, `cannot use ${address}: no node listens there`);
+    });
+
+    test("invalid addresses are rejected without being quoted", () => {
+      assert.throws(() => agentConnector([]), /needs a list of addresses/);
+      assert.throws(() => agentConnector(["a:1", "b"]), /address 2 .* has no port/);
+      assert.throws(() => agentConnector(["redis://u:secret@a:1"]), /^(?!.*secret).*is a URL/);
+    });
+  },
+  { timeoutMs: 90_000 },
+);
