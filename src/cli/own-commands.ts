@@ -32,6 +32,8 @@ export interface OwnCommand {
 /** The number of nodes that `paxlock local` starts, and the number for which a new cluster has placement by default. */
 export const LOCAL_NODES = { default: 3, max: 9, placed: 6 } as const;
 
+export const LOCAL_AGENT_PORT = 6300;
+
 export const LOCAL_COMMAND = {
   name: "local",
   options: [
@@ -47,6 +49,13 @@ export const LOCAL_COMMAND = {
       meaning:
         "Number of nodes that host each Paxos group: 3 or 5. With 0, every node hosts every group.",
       default: `3 for a new cluster of ${LOCAL_NODES.placed} nodes, otherwise 0`,
+    },
+    {
+      name: "agent-port",
+      placeholder: "port",
+      meaning:
+        "Port of an agent on 127.0.0.1, whose clients survive the failure of any node. With 0, or with one node, no agent starts.",
+      default: `${LOCAL_AGENT_PORT} if --port is 6379, otherwise 0`,
     },
   ],
 } as const satisfies OwnCommand;

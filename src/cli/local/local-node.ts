@@ -1,5 +1,5 @@
 /**
- * Runs one node of a `paxlock local` cluster as a child process.
+ * Runs one node of a `paxlock local` cluster, or its agent, as a child process.
  *
  * - The node has its own process group, so Ctrl-C reaches only the parent, which then stops the nodes
  *   gracefully.
@@ -27,6 +27,8 @@ export interface LocalNodeOptions {
   readonly logFile: string;
   /** Program and arguments. */
   readonly command: readonly [string, ...string[]];
+  /** By default, the environment of this process. */
+  readonly env?: NodeJS.ProcessEnv;
 }
 
 /** A node is `starting` until its first reply, and `silent` if it is running but has stopped replying. */
@@ -78,11 +80,15 @@ export class LocalNode {
 
   /** Starts the process; `onEnd` is called when it has ended. */
   start(onEnd: () => void): void {
-    const { logFile, command } = this.options;
+    const { logFile, command, env } = this.options;
     const [program, ...args] = command;
     rotateLog(logFile);
     const log = openSync(logFile, "a", 0o600);
-    const child = spawn(program, args, { detached: true, stdio: ["ignore", log, "pipe", "ipc"] });
+    const child = spawn(program, args, {
+      env,
+      detached: true,
+      stdio: ["ignore", log, "pipe", "ipc"],
+    });
     closeSync(log);
     this.#child = child;
     this.#state = "starting";

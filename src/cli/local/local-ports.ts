@@ -1,7 +1,8 @@
 /** Chooses and checks the ports of a `paxlock local` cluster. */
 import { createServer } from "node:net";
 import type { Configuration } from "../../config/configuration.ts";
-import { warn } from "../output/complain.ts";
+import { CommandFailed, warn } from "../output/complain.ts";
+import { LOCAL_AGENT_PORT } from "../own-commands.ts";
 
 /** A node's peer port is its client port plus this offset. */
 export const PEER_PORT_DISTANCE = 10_000;
@@ -30,6 +31,32 @@ export async function firstSentinelPort(
     }
   }
   return SENTINEL_PORT;
+}
+
+/** Returns the agent's port, or 0 for none. `given` is null without `--agent-port`, which works like the Sentinel ports. */
+export async function agentPort(
+  configuration: Configuration,
+  nodes: number,
+  given: number | null,
+): Promise<number> {
+  const { port, sentinelPort, redlockPort, clusterPort, httpPort } = configuration;
+  const tried = given ?? (port === REDIS_PORT ? LOCAL_AGENT_PORT : 0);
+  if (tried === 0) return 0;
+  const isOwn = [
+    port,
+    port + PEER_PORT_DISTANCE,
+    sentinelPort,
+    redlockPort,
+    clusterPort,
+    httpPort,
+  ].some((first) => first > 0 && first <= tried && tried < first + nodes);
+  if (!isOwn && (await isAvailable(["127.0.0.1"], tried))) return tried;
+  if (given !== null)
+    throw new CommandFailed(`port ${tried} is not available; choose another --agent-port`);
+  warn(
+    `port ${tried} is not available, so this cluster has no agent; choose another with --agent-port`,
+  );
+  return 0;
 }
 
 async function isAvailable(bind: readonly string[], port: number): Promise<boolean> {

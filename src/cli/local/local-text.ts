@@ -17,6 +17,7 @@ export interface Shown {
   readonly directory: string;
   readonly password: boolean;
   readonly nodes: readonly ShownNode[];
+  readonly agent?: ShownNode;
   readonly stopping: boolean;
   /** True if pressing Enter restarts the nodes that have exited. */
   readonly enterStarts: boolean;
@@ -63,6 +64,7 @@ export function localScreen(shown: Shown): string {
     "",
     `  ${groupsText(nodes, found)}`,
     `  data and logs  ${directory}/node-1, node-1.log, …`,
+    ...(shown.agent === undefined ? [] : [`  agent          ${agentText(shown.agent)}`]),
     ...doorLines(nodes),
     ...dashboardLine(nodes),
     ...tryLines(shown).map((line, index) => `  ${index === 0 ? "try" : "   "}            ${line}`),
@@ -70,6 +72,11 @@ export function localScreen(shown: Shown): string {
     `  ${hint(shown)}`,
     "",
   ].join("\n");
+}
+
+export function agentText(agent: ShownNode): string {
+  const url = `redis://${formatEndpoint(agent.options)}`;
+  return agent.state === "ended" ? `${url} (${stateText(agent)})` : `${url}, pid ${agent.pid}`;
 }
 
 /** Lists the Redlock, Sentinel and Cluster ports, if they are enabled. */
@@ -175,10 +182,12 @@ function groupsText(
   return `groups         ${count}; no leader: ${ranges(without)}${why}`;
 }
 
-function hint({ stopping, enterStarts, nodes }: Shown): string {
+function hint({ stopping, enterStarts, nodes, agent }: Shown): string {
   if (stopping)
     return "Stopping all nodes gracefully; press Ctrl-C again to stop them immediately.";
   const ended = nodes.filter(({ state }) => state === "ended").map(({ options }) => options.id);
+  if (ended.length === 0 && agent?.state === "ended" && enterStarts)
+    return "Ctrl-C stops all nodes. Enter restarts the agent.";
   if (ended.length === 0 || !enterStarts) return "Ctrl-C stops all nodes.";
   return `Ctrl-C stops all nodes. Enter restarts node ${ended.join(" and ")}.`;
 }

@@ -11,7 +11,9 @@
  * | the last node exits | exit code 1 |
  */
 import { existsSync } from "node:fs";
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { formatEndpoint } from "../../base/address.ts";
 import type { Configuration } from "../../config/configuration.ts";
 import { VERSION } from "../../config/version.ts";
 import { REPLICA_COUNTS } from "../../base/replica-counts.ts";
@@ -27,9 +29,9 @@ import {
 } from "./local-folder.ts";
 import { openLocalHistory } from "./local-history.ts";
 import { LocalNode } from "./local-node.ts";
-import { firstSentinelPort, PEER_PORT_DISTANCE, takenPort } from "./local-ports.ts";
+import { agentPort, firstSentinelPort, PEER_PORT_DISTANCE, takenPort } from "./local-ports.ts";
 import type { Shown, ShownNode } from "./local-text.ts";
-import { changes, isWhole, localScreen, tryLines } from "./local-text.ts";
+import { agentText, changes, isWhole, localScreen, tryLines } from "./local-text.ts";
 import { LOCAL_COMMAND, LOCAL_NODES } from "../own-commands.ts";
 import { loadProcessConfiguration, ownNumber, splitOptions } from "../own-options.ts";
 import { Screen } from "../output/screen.ts";
@@ -69,6 +71,11 @@ export async function local(argv: readonly string[]): Promise<void> {
       `--replicas must be 0, 3 or 5, and at most the number of nodes (${nodes})`,
     );
   }
+  const givenAgentPort = split.own.has("agent-port")
+    ? ownNumber(split.own, { name: "agent-port", min: 0, max: PORT_MAX, otherwise: 0 })
+    : null;
+  if (nodes === 1 && (givenAgentPort ?? 0) > 0)
+    throw new UsageError("--agent-port needs more than one node");
   const configuration = loadProcessConfiguration(split.serve);
   try {
     if (nodes === 1) {
@@ -81,7 +88,7 @@ export async function local(argv: readonly string[]): Promise<void> {
     const problem = clusterProblem(configuration, nodes);
     if (problem !== null) throw new UsageError(problem);
     for (const warning of configuration.warnings) warn(warning);
-    await runCluster({ configuration, nodes, replicas, serve: split.serve });
+    await runCluster({ configuration, nodes, replicas, givenAgentPort, serve: split.serve });
   } catch (thrown) {
     if (!(thrown instanceof LocalFolderError)) throw thrown;
     complain(thrown.message, EXIT.failed);
@@ -93,6 +100,7 @@ interface ClusterOptions {
   readonly nodes: number;
   /** Null if the option is not given. */
   readonly replicas: number | null;
+  readonly givenAgentPort: number | null;
   /** Options of `serve` for every node. */
   readonly serve: readonly string[];
 }
@@ -134,6 +142,7 @@ async function runCluster(options: ClusterOptions): Promise<void> {
     complain(taken, EXIT.failed);
     return;
   }
+  const ownAgentPort = await agentPort(configuration, count, options.givenAgentPort);
   const placed = count === LOCAL_NODES.placed && options.replicas === null ? { replicas: 3 } : {};
   openLocalFolder(directory, { nodes: count, port, ...placed });
   const { serve, close } = await openLocalHistory(configuration, options.serve);
@@ -155,14 +164,16 @@ async function runCluster(options: ClusterOptions): Promise<void> {
       }
       if (replicas !== undefined) own.push("--replicas", String(replicas));
       const args = ["serve", ...serve, ...own, ...wait, "--peers", peers, "--log-format", "json"];
-      const command = [
-        process.execPath,
-        ...process.execArgv,
-        process.argv[1] ?? "",
-        ...args,
-      ] as const;
+      const command = paxlockCommand(args);
       return new LocalNode({ id, host, port: port + id - 1, password, logFile: log, command });
     }),
+    ownAgentPort === 0
+      ? null
+      : localAgent(
+          ownAgentPort,
+          ids.map((id) => formatEndpoint({ host, port: port + id - 1 })),
+          directory,
+        ),
     { directory, password: password !== "" },
   );
   const exitCode = await supervisor.run();
@@ -170,22 +181,46 @@ async function runCluster(options: ClusterOptions): Promise<void> {
   process.exit(exitCode);
 }
 
-/** Starts the nodes, displays their status and stops them. */
+function paxlockCommand(args: readonly string[]): readonly [string, ...string[]] {
+  return [process.execPath, ...process.execArgv, process.argv[1] ?? "", ...args];
+}
+
+/** The agent gets none of the nodes' options. With their password, it would log every local client in. */
+function localAgent(port: number, nodes: readonly string[], directory: string): LocalNode {
+  const variables = Object.entries(process.env).filter(([name]) => !name.startsWith("PAXLOCK_"));
+  return new LocalNode({
+    ...{ id: 0, host: "127.0.0.1", port, password: "" },
+    logFile: join(directory, "agent.log"),
+    command: paxlockCommand(["agent", "--port", String(port), "--address", nodes.join(",")]),
+    env: Object.fromEntries(variables),
+  });
+}
+
+/** Starts the nodes and the agent, displays their status and stops them. */
 class Supervisor {
   readonly #nodes: readonly LocalNode[];
+  readonly #agent: LocalNode | null;
+  readonly #processes: readonly LocalNode[];
   readonly #about: Pick<Shown, "directory" | "password">;
   readonly #screen = new Screen(process.stdout);
   readonly #takesEnter = process.stdin.isTTY && process.stdout.isTTY;
   readonly #wake: { now: () => void } = { now: () => undefined };
   #before: readonly ShownNode[] = [];
+  #agentBefore = "";
   #saidReady = false;
   #stopSignal: StopSignal | "SIGHUP" | null = null;
   /** The first node that exited before it ever replied. */
   #unstarted: LocalNode | null = null;
   readonly #answered = new Set<LocalNode>();
 
-  constructor(nodes: readonly LocalNode[], about: Pick<Shown, "directory" | "password">) {
+  constructor(
+    nodes: readonly LocalNode[],
+    agent: LocalNode | null,
+    about: Pick<Shown, "directory" | "password">,
+  ) {
     this.#nodes = nodes;
+    this.#agent = agent;
+    this.#processes = agent === null ? nodes : [...nodes, agent];
     this.#about = about;
   }
 
@@ -198,7 +233,7 @@ class Supervisor {
         `Paxlock ${VERSION} runs ${length} nodes; data and logs in ${this.#about.directory}, pid ${process.pid}\n`,
       );
     }
-    for (const node of this.#nodes) this.#start(node);
+    for (const node of this.#processes) this.#start(node);
     for (;;) {
       await Promise.all(this.#nodes.map(async (node) => node.ask()));
       for (const node of this.#nodes) if (node.state === "up") this.#answered.add(node);
@@ -217,19 +252,20 @@ class Supervisor {
     node.start(() => {
       // A node that its peers have barred, for example after its removal, does not keep the others from serving.
       const hasVerdict = node.exitCode === VERDICT_EXIT_CODE && this.#nodes.length > 1;
-      if (!this.#answered.has(node) && !hasVerdict) this.#unstarted ??= node;
+      if (!this.#answered.has(node) && !hasVerdict && node !== this.#agent)
+        this.#unstarted ??= node;
       this.#wake.now();
     });
   }
 
   async #stop(): Promise<number> {
-    for (const node of this.#nodes) node.signal("SIGTERM");
+    for (const node of this.#processes) node.signal("SIGTERM");
     const endMs = performance.now() + STOP_LIMIT_MS;
     let late = false;
-    while (this.#nodes.some(({ state }) => state !== "ended")) {
+    while (this.#processes.some(({ state }) => state !== "ended")) {
       if (performance.now() > endMs && !late) {
         late = true;
-        for (const node of this.#nodes) node.signal("SIGKILL");
+        for (const node of this.#processes) node.signal("SIGKILL");
       }
       this.#show();
       await this.#pause();
@@ -265,7 +301,7 @@ class Supervisor {
           return;
         }
         if (this.#stopSignal !== null) {
-          for (const node of this.#nodes) node.signal("SIGKILL");
+          for (const node of this.#processes) node.signal("SIGKILL");
           process.exit(exitCode);
         }
         this.#stopSignal = name;
@@ -278,7 +314,7 @@ class Supervisor {
     process.stdin.setEncoding("utf8").on("data", (text: string) => {
       this.#screen.scrolled(text.split("\n").length - 1);
       if (this.#stopSignal !== null) return;
-      for (const node of this.#nodes) if (node.state === "ended") this.#start(node);
+      for (const node of this.#processes) if (node.state === "ended") this.#start(node);
       this.#wake.now();
     });
   }
@@ -293,6 +329,7 @@ class Supervisor {
       ...this.#about,
       version: VERSION,
       nodes,
+      ...(this.#agent === null ? {} : { agent: this.#agent }),
       stopping: this.#stopSignal !== null,
       enterStarts: this.#takesEnter,
     };
@@ -303,6 +340,9 @@ class Supervisor {
     for (const line of changes(this.#before, nodes, shown.stopping))
       process.stdout.write(`${line}\n`);
     this.#before = nodes;
+    const agent = this.#agent === null ? "" : agentText(this.#agent);
+    if (agent !== this.#agentBefore) process.stdout.write(`agent ${agent}\n`);
+    this.#agentBefore = agent;
     if (!this.#saidReady && isWhole(nodes)) {
       this.#saidReady = true;
       process.stdout.write(`ready; try: ${tryLines(shown).join("; ")}\n`);
