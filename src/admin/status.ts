@@ -173,6 +173,14 @@ const SATURATION = record({
   commandsPercent: integer,
 });
 
+const AGENT_COUNTS = record({
+  /** The agents that have streams on the node. A stream is one connection of an application. */
+  agents: integer,
+  streams: integer,
+  /** The streams that the node has taken over, since its start or CONFIG RESETSTAT. */
+  resumed: integer,
+});
+
 const STATUS = record({
   /** The reporting node. */
   node: required(integer),
@@ -209,6 +217,8 @@ const STATUS = record({
   outages: optional(integer),
   /** Set while the node has `maxclients` connections. */
   clientsFull: optional(flag),
+  /** Absent while all counts are 0. */
+  agents: optional(AGENT_COUNTS),
   /** The places where the data directory is damaged. Absent if none is known. */
   diskDamage: optional(text),
   /** Absent if the node does not use TLS. */

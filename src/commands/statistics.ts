@@ -5,6 +5,10 @@ import type { GroupId, Millis, NodeId } from "../base/ids.ts";
 export interface ServerStatistics {
   readonly connectionsReceived: number;
   readonly connectionsRejected: number;
+  /** The agents that now have streams on this node, and those streams. */
+  readonly agents: number;
+  readonly streams: number;
+  readonly streamsResumed: number;
   readonly commandsProcessed: number;
   readonly inputBytes: number;
   readonly outputBytes: number;

@@ -345,6 +345,21 @@ const ROWS: readonly Row[] = [
     read: (server) => [[server.statistics().connectionsRejected]],
   },
   {
+    name: "paxlock_agents",
+    help: "Agents that have connections of their applications on this node",
+    read: (server) => [[server.statistics().agents]],
+  },
+  {
+    name: "paxlock_agent_connections",
+    help: "Clients that are connected to this node through an agent",
+    read: (server) => [[server.statistics().streams]],
+  },
+  {
+    name: "paxlock_agent_connections_resumed_total",
+    help: "Connections that agents have moved to this node",
+    read: (server) => [[server.statistics().streamsResumed]],
+  },
+  {
     name: "paxlock_commands_total",
     help: "Commands received from clients",
     read: (server) => [[server.statistics().commandsProcessed]],

@@ -130,6 +130,7 @@ export async function startCore(parts: CoreParts): Promise<StartedCore> {
       diskDamage: () => folder.storage.damage?.reason ?? "",
       busyMs: eventLoopBusyMs,
       clientsFull: () => server.excessClients >= 0,
+      agents: () => ({ ...server.agents, resumed: server.counters.streamsResumed }),
       certificates: () =>
         [parts.clientTls, tls].flatMap(
           (each) => each?.certificates((line) => log.warn(line)) ?? [],

@@ -144,6 +144,8 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
       return {
         connectionsReceived: counters.connectionsReceived,
         connectionsRejected: counters.connectionsRejected,
+        ...server.agents,
+        streamsResumed: counters.streamsResumed,
         commandsProcessed: counters.commandsProcessed,
         inputBytes: counters.inputBytes,
         outputBytes: counters.outputBytes,

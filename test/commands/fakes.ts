@@ -160,6 +160,9 @@ export function fakeServer(
     statistics: () => ({
       connectionsReceived: 1,
       connectionsRejected: 2,
+      agents: 11,
+      streams: 12,
+      streamsResumed: 13,
       commandsProcessed: 3,
       inputBytes: 4,
       outputBytes: 5,

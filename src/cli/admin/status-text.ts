@@ -71,6 +71,11 @@ function settingLines(view: ClusterView): string[] {
     ...(sentinelMaster === undefined
       ? []
       : [`Sentinel master: ${sentinelMaster === 0 ? "none" : `node ${sentinelMaster}`}`]),
+    ...view.nodes.flatMap(({ node, agents }) =>
+      agents === undefined
+        ? []
+        : `agents on node ${node}: ${count(agents.agents)} (connections: ${count(agents.streams)}, resumed so far: ${count(agents.resumed)})`,
+    ),
   ];
   return [...lines.map((line) => `  ${line}`), ""];
 }

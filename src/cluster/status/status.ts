@@ -53,6 +53,7 @@ export function nodeStatus(
   const diskDamage = ascii(options.diskDamage?.() ?? "");
   const { degradation, repeatedOutages } = context.health;
   const saturation = context.saturation.current;
+  const agents = options.agents?.();
   const recovery = restoreStatus(context);
   const [{ sinks }, history] = [exporter.status(), exporter.health()];
   const sinkErrors = sinks.flatMap(({ name, error }) =>
@@ -69,6 +70,7 @@ export function nodeStatus(
     ...(repeatedOutages === 0 ? {} : { outages: repeatedOutages }),
     ...(diskDamage === "" ? {} : { diskDamage }),
     ...(options.clientsFull?.() === true ? { clientsFull: true } : {}),
+    ...(agents === undefined || agents.streams + agents.resumed === 0 ? {} : { agents }),
     ...(saturation === null ? {} : { saturation }),
     rescuesDefaultUser: options.rescuesDefaultUser ?? false,
     ...(certificates.length === 0 ? {} : { certificates }),

@@ -43,6 +43,8 @@ export interface ViewNode extends Outage {
   readonly certificates?: readonly CertificateStatus[];
   /** Absent unless a history sink is failing on this node. */
   readonly sinkErrors?: readonly SinkError[];
+  /** Absent if the node has served no agent. */
+  readonly agents?: NonNullable<NodeStatus["agents"]>;
   /** Absent unless a restore or abandon keeps the node from serving some keys. */
   readonly recovery?: RestoreStatus;
   /** Set if the node is stopping, or if `paxlock status --before-stop` has permitted it to stop. */
@@ -145,6 +147,7 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
       ...(zone === undefined ? {} : { zone }),
       ...(status?.certificates === undefined ? {} : { certificates: status.certificates }),
       ...(status?.sinkErrors === undefined ? {} : { sinkErrors: status.sinkErrors }),
+      ...(status?.agents === undefined ? {} : { agents: status.agents }),
       ...(status?.recovery === undefined ? {} : { recovery: status.recovery }),
       ...(status?.isStopping === true ? { stopping: true } : {}),
     };
@@ -204,12 +207,16 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
   };
 }
 
-function saturationWarnings({ node, saturation }: NodeStatus): string[] {
+function saturationWarnings({ node, saturation, agents }: NodeStatus): string[] {
   if (saturation === undefined) return [];
+  const throughAgents =
+    (agents?.agents ?? 0) === 0
+      ? ""
+      : "; an agent uses one node at a time, so give a busy application several agents, each with all addresses";
   return [
     `node ${node} is saturated (${saturation.busyPercent}% busy) and receives ${saturation.commandsPercent}% of all client commands, ` +
       "so more nodes would not help; route clients by hash slot (--cluster-port) or spread them with a load balancer, " +
-      "and look for a hot key if they already route by slot",
+      `and look for a hot key if they already route by slot${throughAgents}`,
   ];
 }
 

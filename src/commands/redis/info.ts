@@ -116,12 +116,15 @@ function clientFields(server: ServerPort): readonly Field[] {
     if (clientType(session) === "pubsub") subscribed += 1;
     if (session.blocked) blocked += 1;
   }
+  const { agents, streams } = server.statistics();
   return [
     ["connected_clients", connected],
     ["maxclients", server.config().get("maxclients") ?? "0"],
     ["blocked_clients", blocked],
     ["tracking_clients", server.tracking.statistics().clients],
     ["pubsub_clients", subscribed],
+    ["connected_agents", agents],
+    ["agent_clients", streams],
   ];
 }
 
@@ -165,6 +168,7 @@ function statisticsFields(server: ServerPort): readonly Field[] {
     ["total_net_input_bytes", statistics.inputBytes],
     ["total_net_output_bytes", statistics.outputBytes],
     ["rejected_connections", statistics.connectionsRejected],
+    ["resumed_agent_clients", statistics.streamsResumed],
     ["expired_keys", statistics.expiredKeys],
     ["evicted_keys", 0],
     ["keyspace_hits", statistics.keyspaceHits],
