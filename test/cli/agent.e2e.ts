@@ -1,0 +1,152 @@
+/** `paxlock agent` as a process: its options, its readiness check, its log and its shutdown. */
+import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { Redis } from "ioredis";
+import * as assert from "uvu/assert";
+import { agentConnector } from "../../src/client/index.ts";
+import { ManagedProcess } from "../support/managed-process.ts";
+import { paxlockCommand, runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
+import { freePort } from "../support/ports.ts";
+import { encodeCommand, RespClient } from "../support/resp-client.ts";
+import { suite } from "../support/suite.ts";
+import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { until } from "../support/until.ts";
+import { Authority } from "../transport/certificates.ts";
+
+async function withAgent(
+  args: readonly string[],
+  body: (agent: ManagedProcess) => Promise<void>,
+): Promise<void> {
+  const agent = new ManagedProcess(paxlockCommand(["agent", ...args]));
+  try {
+    await logs(agent, "listening on");
+    await body(agent);
+  } finally {
+    await agent.end("SIGKILL");
+  }
+}
+
+const logs = (agent: ManagedProcess, text: string) =>
+  agent.until(() => agent.stdout.includes(text));
+
+const ready = (args: readonly string[], wait = "30s") =>
+  runPaxlock(["agent", ...args, "--ready", "--wait", wait], { limitMs: 60_000 });
+
+suite(
+  "cli/agent",
+  (test) => {
+    test("it starts before the cluster, needs no login to be ready, and stops after the outstanding replies", async () => {
+      const [port, nodePort] = [await freePort(), await freePort()];
+      const args = ["--port", `${port}`, "--address", `127.0.0.1:${nodePort}`];
+      await withAgent(args, async (agent) => {
+        await logs(agent, `cannot use 127.0.0.1:${nodePort}: no node listens there`);
+        const early = await ready(args, "200ms");
+        assert.equal([early.code, /is not ready/.test(early.stderr)], [1, true], early.stderr);
+
+        await withPaxlock({ port: nodePort, args: ["--requirepass", "secret"] }, async (node) => {
+          assert.is((await ready(args)).code, 0);
+          const [client, direct] = [await RespClient.connect({ port }), await node.client()];
+          assert.match(String(await client.call("GET", "a")), "NOAUTH");
+          for (const each of [client, direct]) await each.call("AUTH", "secret");
+          await client.send(encodeCommand(["BLPOP", "list", 0]));
+          await until("the client waits", async () =>
+            /blocked_clients:1\r\n[^]*connected_agents:1\r\nagent_clients:1\r/.test(
+              String(await direct.call("INFO", "clients")),
+            ),
+          );
+          const status = await runPaxlock([
+            "status",
+            "--port",
+            `${nodePort}`,
+            "--requirepass",
+            "secret",
+          ]);
+          assert.match(status.stdout, "agents on node 1: 1 (connections: 1, resumed so far: 0)");
+
+          agent.signal("SIGTERM");
+          await logs(agent, "stopping");
+          await direct.call("RPUSH", "list", "late");
+
+          assert.equal(await client.reply(), ["list", "late"]);
+          assert.is((await agent.waitForExit(30_000)).code, 0);
+          client.close();
+        });
+      });
+    });
+
+    test("it reports a wrong certificate and password, and uses the corrected files without a restart", async () => {
+      await withTemporaryDirectory(async (folder) => {
+        const server = await (await Authority.create(folder, "ours")).sign("server");
+        const stranger = await (await Authority.create(folder, "theirs")).sign("stranger");
+        await withPaxlock({ tls: server, args: ["--tls-auth-clients", "no"] }, async (node) => {
+          const admin = await node.client();
+          await until(
+            "tenants exist",
+            async () => (await admin.call("TENANT", "SET", "shop")) === "OK",
+          );
+          await admin.call("ACL", "SETUSER", "shop", "on", ">right", "~*", "+@all", "tenant=shop");
+          const [ca, password, config, path] = [
+            "trust.pem",
+            "password",
+            "agent.conf",
+            "socket",
+          ].map((name) => join(folder, name)) as [string, string, string, string];
+          copyFileSync(stranger.ca, ca);
+          writeFileSync(password, "wrong\n");
+          const address = `127.0.0.1:${node.port}`;
+          writeFileSync(
+            config,
+            `address rediss://${address}\ntls-ca-cert-file ${ca}\nuser shop\nrequirepass-file ${password}\n`,
+          );
+          const args = ["--config", config, "--unixsocket", path];
+          // A killed agent leaves its socket file behind.
+          await withAgent(args, async () => undefined);
+
+          await withAgent(args, async (agent) => {
+            await logs(agent, "certificate is not trusted");
+            copyFileSync(server.ca, ca);
+            await logs(agent, `cannot log in as shop at ${address}: WRONGPASS`);
+            assert.match((await ready(args, "2s")).stderr, "WRONGPASS");
+            writeFileSync(password, "right\n");
+            assert.is((await ready(args)).code, 0);
+            writeFileSync(password, "");
+            await logs(agent, "keeping the earlier settings");
+
+            const throughAgent = new Redis({ path });
+            const throughConnector = new Redis({
+              ...{ Connector: agentConnector([address]), username: "shop", password: "right" },
+              tls: { ca: readFileSync(ca) },
+            });
+            const clients = [throughAgent, throughConnector, throughConnector.duplicate()];
+            try {
+              for (const [index, client] of clients.entries())
+                assert.is(await client.incr("count"), index + 1);
+            } finally {
+              for (const client of clients) client.disconnect();
+            }
+            assert.is(await admin.call("GET", "count"), null, "the key belongs to the tenant");
+          });
+        });
+      });
+    });
+
+    test("it refuses unsafe and contradictory options", async () => {
+      const port = `${await freePort()}`;
+      const other = ["--address", `127.0.0.1:${await freePort()}`];
+      const cases: readonly (readonly [readonly string[], string])[] = [
+        [[], "name the nodes with --address"],
+        [["--address", `localhost:${port}`], `localhost:${port} is this agent`],
+        [[...other, "--bind", "0.0.0.0"], "--allow-remote"],
+        [[...other, "--unixsocket", "socket"], "either --unixsocket or --port"],
+        [[...other, "--tls-ca-cert-file", "ca.pem"], "no address starts with rediss://"],
+        [["--address", `redis://${other[1]}/3`], "selects no database"],
+      ];
+      for (const [args, message] of cases) {
+        const { code, stderr } = await runPaxlock(["agent", "--port", port, ...args]);
+
+        assert.equal([code, stderr.includes(message)], [2, true], stderr);
+      }
+    });
+  },
+  { timeoutMs: 120_000 },
+);
