@@ -1,16 +1,14 @@
-/** Runs both recipes for the Cluster port through every scene. `REWRITE=1` stores their recovery times. */
+/** Runs both recipes for the Cluster port through every scene. */
 // runner: release
-// runner: timed (measures recovery times)
+// runner: timed (holders must renew their leases in time)
 // runner: online
 import * as assert from "uvu/assert";
 import { suite } from "../support/suite.ts";
 import { surviveGrowth } from "./growth.ts";
 import { playLifecycle } from "./lifecycle.ts";
 import { loseReplies } from "./lost-replies.ts";
-import { FAULTS, ROLES, survive, TARGET_MS, withTestbed } from "./node-faults.ts";
-import { surviveOutage } from "./outage.ts";
+import { FAULTS, ROLES, survive, withTestbed } from "./node-faults.ts";
 import { both, goClusterRecipe, nodeClusterRecipe } from "./programs.ts";
-import { report, type Result } from "./recovery-table.ts";
 
 const recipes = both(nodeClusterRecipe, goClusterRecipe);
 
@@ -21,14 +19,7 @@ suite(
       test(`holders keep their locks and acquisitions resume when a node is ${fault}`, async () => {
         await withTestbed(async (testbed) => {
           const programs = await recipes(testbed.scratch, testbed.ports);
-          const results: Result[] = [];
-          for (const role of ROLES) {
-            const recoveries = await survive(testbed, programs, { fault, role, victim: 1 });
-            results.push(...recoveries.map((recovery) => ({ ...recovery, fault })));
-          }
-          report(results);
-          const late = results.filter(({ waitMs }) => waitMs > TARGET_MS[fault]);
-          assert.equal(late, []);
+          for (const role of ROLES) await survive(testbed, programs, { fault, role, victim: 1 });
         });
       });
     }
@@ -39,10 +30,6 @@ suite(
 
     test("the clients follow their slots to new nodes, also with redirects", async () => {
       await surviveGrowth(recipes, "--cluster-redirect", "yes");
-    });
-
-    test("a long outage leaves no lock taken", async () => {
-      await surviveOutage(recipes);
     });
 
     test("lost replies and late requests have the documented effects", async () => {

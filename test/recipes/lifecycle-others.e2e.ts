@@ -1,6 +1,6 @@
-/** Runs the Python, Go and Java recipes through the life of the secure deployment. */
+/** Runs the Python, Go and Java libraries through the life of the secure deployment, behind its agent. */
 // runner: release
-// runner: timed (measures recovery times under load)
+// runner: timed (nodes under load must reply within the libraries' timeouts)
 // runner: online
 import { TOOLCHAINS } from "../languages/projects.ts";
 import { suite } from "../support/suite.ts";
@@ -11,7 +11,7 @@ suite(
   "recipes/lifecycle-others",
   (test) => {
     test("maintenance disturbs no lock, and a kill and a freeze have only the documented effects", async () => {
-      await playLifecycle(otherRecipes);
+      await playLifecycle(otherRecipes, { hasAgent: true });
     });
   },
   { timeoutMs: 1_200_000, needs: [...TOOLCHAINS, "haproxy", "openssl", "redis-cli"] },

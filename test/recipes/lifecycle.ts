@@ -13,8 +13,10 @@ import {
   type Machine,
 } from "../languages/deployed-cluster.ts";
 import { withPrograms, type Driver } from "../languages/driver.ts";
+import { ManagedProcess } from "../support/managed-process.ts";
+import { paxlockCommand, runPaxlock } from "../support/paxlock-process.ts";
 import { until } from "../support/until.ts";
-import { longestWait } from "./node-faults.ts";
+import { keepAcquiring } from "./node-faults.ts";
 import {
   acquire,
   acquireAtEachNode,
@@ -22,7 +24,6 @@ import {
   withVariables,
   type Build,
 } from "./programs.ts";
-import { report } from "./recovery-table.ts";
 import { Workload } from "./workload.ts";
 
 /** Visits each machine once, if possible while the Sentinel clients use it. */
@@ -86,12 +87,7 @@ async function recover(
   await cluster.makeLeader(victim);
   cluster.node(victim).signal(fault === "killed" ? "SIGKILL" : "SIGSTOP");
   // Every acquisition must complete before the node is repaired.
-  const results = drivers.map(async (driver) => ({
-    recipe: driver.language,
-    waitMs: await longestWait(driver),
-    fault: `${fault}, TLS` as const,
-  }));
-  report(await Promise.all(results));
+  await Promise.all(drivers.map(keepAcquiring));
   if (fault === "killed") await cluster.start(victim);
   else cluster.node(victim).signal("SIGCONT");
   await cluster.untilWell(victim);
@@ -157,8 +153,16 @@ async function restore(cluster: DeployedCluster, observer: Redis): Promise<void>
   }
 }
 
-/** Runs the recipes of `build`, and with `isBalanced` also the one behind HAProxy. */
-export async function playLifecycle(build: Build, { isBalanced = false } = {}): Promise<void> {
+/** Starts the agent that `paxlock app create` has configured, and returns its URL. */
+async function startAgent({ cwd, site }: DeployedCluster): Promise<string> {
+  const args = ["agent", "--config", join(cwd, "app-billing/agent.conf")];
+  site.processes.push(new ManagedProcess(paxlockCommand(args)));
+  assert.is((await runPaxlock([...args, "--ready", "--wait", "20s"])).stderr, "");
+  return `redis://127.0.0.1:${site.agentPort}`;
+}
+
+/** Runs the recipes of `build`, and with `isBalanced` also the one behind HAProxy. With `hasAgent`, the drivers use the application's agent instead of the printed connections. */
+export async function playLifecycle(build: Build, { isBalanced = false, hasAgent = false } = {}): Promise<void> {
   await withDeployedCluster(async (cluster) => {
     const { cwd, ports } = cluster;
     const programs = {
@@ -177,7 +181,8 @@ export async function playLifecycle(build: Build, { isBalanced = false } = {}): 
       },
     ).on("error", () => undefined);
     try {
-      await withPrograms(withVariables(programs, variables), async (drivers) =>
+      const own = hasAgent ? { LOCK_URL: await startAgent(cluster) } : variables;
+      await withPrograms(withVariables(programs, own), async (drivers) =>
         live(cluster, drivers, observer),
       );
       await restore(cluster, observer);

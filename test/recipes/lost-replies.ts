@@ -14,7 +14,6 @@ import {
   isGranted,
   LEASE_MS,
   type Build,
-  type Kind,
   type Programs,
 } from "./programs.ts";
 
@@ -34,12 +33,11 @@ async function loseAcquireReply(
   driver: Driver,
   node: Paxlock,
   relay: MutingRelay,
-  kind: Kind = "mutex",
 ): Promise<Outcome["acquire"]> {
   const observer = await node.client();
   // A library's time limit starts before the relay sees its request.
   const startMs = performance.now();
-  const { job, key } = attempt(driver, kind);
+  const { job, key } = attempt(driver);
   await relay.loseReply(key);
   const hasLock = await isGranted(driver, job);
   const hasWaited = performance.now() - startMs > 0.9 * LEASE_MS;
@@ -77,17 +75,10 @@ async function outcomeOf(driver: Driver, node: Paxlock, relay: MutingRelay): Pro
   const [release, ending] = await Promise.all([relay.loseReply(key), job.end()]);
   await replay(node, renewal);
   assert.is(await observer.call("EXISTS", key), 0, `${key} stays free`);
-  if (driver.language === "Redisson") await observer.call("HSET", key, "rival", 1);
-  else await observer.call("SET", key, "rival");
+  await observer.call("SET", key, "rival");
   for (const request of [renewal, release]) await replay(node, request);
   assert.is(await leaseMs(), -1, `late requests do not change the next owner's ${key}`);
 
-  if (driver.language === "Redisson") {
-    for (const kind of ["reentrant", "fair", "read", "write"] as const) {
-      await attempt(driver, kind).job.end();
-      assert.is(await loseAcquireReply(driver, node, relay, kind), "succeeds", kind);
-    }
-  }
   return {
     acquire: await loseAcquireReply(driver, node, relay),
     unlock: ending === "released" ? "succeeds" : "fails",

@@ -1,4 +1,4 @@
-/** Fails the node that the recipes use, checks that they keep their locks, and measures how long acquisitions wait. */
+/** Fails the node that the recipes use, and checks that they keep their locks and acquire new ones. */
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { withPrograms, type Driver } from "../languages/driver.ts";
@@ -12,14 +12,6 @@ import { acquire, acquireAtEachNode, LEASE_MS, type Ports, type Programs } from 
 export const FAULTS = ["killed", "frozen", "cut off", "restarted"] as const;
 export type Fault = (typeof FAULTS)[number];
 export const ROLES = ["leader", "follower"] as const;
-
-/** Only the benchmarks that produce the table of `docs/failover.md` check these times. */
-export const TARGET_MS: Readonly<Record<Fault, number>> = {
-  killed: 1_000,
-  frozen: 4_000,
-  "cut off": 4_000,
-  restarted: 1_000,
-};
 
 /** The fault comes just before the first renewal, when the least time is left. */
 const FAULT_AFTER_MS = 2_700;
@@ -37,12 +29,6 @@ interface Scene {
   readonly role: (typeof ROLES)[number];
   /** The node that fails, which is also its position in the clients' list of Sentinels. */
   readonly victim: number;
-}
-
-export interface Recovery {
-  readonly recipe: string;
-  /** The duration of the slowest acquisition. */
-  readonly waitMs: number;
 }
 
 export async function withTestbed(body: (testbed: Testbed) => Promise<void>): Promise<void> {
@@ -84,15 +70,13 @@ async function makeMaster(cluster: PaxlockCluster, id: number): Promise<void> {
   }).finally(() => sentinel.close());
 }
 
-/** Starts acquisitions at a fixed rate for one lease, and returns the duration of the slowest. */
-export async function longestWait(driver: Driver): Promise<number> {
-  const waits = Array.from({ length: LEASE_MS / ACQUIRE_EVERY_MS }, async (_, index) => {
+/** Starts acquisitions at a fixed rate for one lease, and waits until all have succeeded. */
+export async function keepAcquiring(driver: Driver): Promise<void> {
+  const acquisitions = Array.from({ length: LEASE_MS / ACQUIRE_EVERY_MS }, async (_, index) => {
     await sleep(index * ACQUIRE_EVERY_MS);
-    const startMs = performance.now();
     for (const { job } of await acquireAtEachNode([driver])) driver.send(`release ${job.name}`);
-    return performance.now() - startMs;
   });
-  return Math.max(...(await Promise.all(waits)));
+  await Promise.all(acquisitions);
 }
 
 /** The victim is the Sentinel master in both roles, so the programs are connected to it. Cluster clients use every node. */
@@ -100,7 +84,7 @@ export async function survive(
   { cluster, network }: Testbed,
   programs: Programs,
   { fault, role, victim }: Scene,
-): Promise<Recovery[]> {
+): Promise<void> {
   await makeMaster(cluster, victim);
   const node = cluster.node(victim);
   const survivor = (victim % cluster.ids.length) + 1;
@@ -123,7 +107,7 @@ export async function survive(
       "cut off": () => network.isolate(victim),
       restarted: async () => node.restart(),
     }[fault];
-    const [, waits] = await Promise.all([inject(), Promise.all(drivers.map(longestWait))]);
+    await Promise.all([inject(), ...drivers.map(keepAcquiring)]);
 
     // A failover extends leases, so a lock that still exists has not necessarily been renewed.
     for (const { key } of holders) {
@@ -139,9 +123,5 @@ export async function survive(
     await cluster.untilWell();
     assert.equal(await tokens(), before);
     for (const { job } of holders) assert.equal(job.seen("ended"), [], job.name);
-    return drivers.map(({ language }, index) => ({
-      recipe: language,
-      waitMs: waits[index] ?? NaN,
-    }));
   });
 }

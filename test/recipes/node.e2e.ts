@@ -35,7 +35,6 @@ suite(
         redlock5: { acquire: "fails", unlock: "fails" },
         redlock4: { acquire: "succeeds", unlock: "fails" },
         "redis-semaphore": { acquire: "waits for its own lease", unlock: "succeeds" },
-        "node-redis": { acquire: "succeeds", unlock: "succeeds" },
       });
     });
   },

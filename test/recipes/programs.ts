@@ -38,7 +38,7 @@ export function printedFile(name: string, page = "docs/failover.md"): string {
 /** Gives a project the Node.js libraries, with the chosen version of redlock. */
 export function linkPackages(cwd: string, redlock: "redlock4" | "redlock5"): void {
   mkdirSync(join(cwd, "node_modules"));
-  for (const name of ["ioredis", "redis", "redis-semaphore", "redlock"]) {
+  for (const name of ["ioredis", "redis-semaphore", "redlock"]) {
     const installed = join(root, "node_modules", name === "redlock" ? redlock : name);
     symlinkSync(installed, join(cwd, "node_modules", name), "dir");
   }
@@ -77,7 +77,6 @@ export const nodeRecipes: Build = async (scratch, ports) => {
     redlock5: await build("redlock5.mjs"),
     redlock4: await build("redlock4.mjs"),
     "redis-semaphore": await build("semaphore.mjs"),
-    "node-redis": await build("node-redis.mjs"),
   };
 };
 

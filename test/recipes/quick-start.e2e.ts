@@ -73,7 +73,7 @@ async function failEachNode(inside: Inside, terminal: Driver): Promise<void> {
   const program = new ManagedProcess(inside(process.execPath, "lock.mjs", "3600"));
   const [, token] = await program.until(() => /^fencing token (\d+)\n/.exec(program.stdout));
   const rival = new ManagedProcess(inside(process.execPath, "lock.mjs"));
-  assert.equal([(await rival.waitForExit(30_000)).code, rival.stdout], [1, "taken\n"]);
+  assert.equal([(await rival.waitForExit(30_000)).code, rival.stdout], [1, ""]);
 
   for (const signal of ["SIGKILL", "SIGSTOP"] as const) {
     for (const id of [1, 2, 3]) {
@@ -108,7 +108,7 @@ async function failEachNode(inside: Inside, terminal: Driver): Promise<void> {
     }
   }
 
-  assert.match(program.stderr, "Socket timeout", "the program's own node was frozen");
+  assert.is(program.stderr, "", "the program has seen no error");
   await call(1, "LOCK.BREAK", "order:7");
   assert.is((await program.waitForExit(30_000)).code, 1, "the program notices a real loss");
 }
@@ -116,14 +116,6 @@ async function failEachNode(inside: Inside, terminal: Driver): Promise<void> {
 suite(
   "recipes/quick-start",
   (test) => {
-    test("the README's example has the recommended connection, without TLS and a login", () => {
-      const [, connection] = printedFile("connection.mjs")
-        .replace(/^ +\.\.\.\((tls|password) .*\n/gm, "")
-        .split("export ");
-
-      assert.ok(connection !== undefined && EXAMPLE.includes(connection));
-    });
-
     test("the README's example keeps its lock while each node in turn is killed and frozen", async () => {
       await withNamespace(async (inside, cwd) => {
         linkPackages(cwd, "redlock5");
@@ -143,9 +135,10 @@ suite(
       });
     });
 
-    test("a Sentinel port that is in use does not stop the trial cluster", async () => {
+    test("a Sentinel port or agent port that is in use does not stop the trial cluster", async () => {
       await withNamespace(async (inside) => {
-        const listen = 'net.createServer().listen(26380, "127.0.0.1", () => console.log("up"))';
+        const listen = `net.createServer().listen(6300, "127.0.0.1");
+          net.createServer().listen(26380, "127.0.0.1", () => console.log("up"))`;
         const other = new ManagedProcess(inside(process.execPath, "-e", listen));
         await other.until(() => other.stdout === "up\n");
         const { command, args } = paxlockCommand(["local"]);
@@ -154,6 +147,7 @@ suite(
           await local.until(() => local.stdout.includes("ready; try: "));
 
           assert.match(local.stderr, /port 26380 is not available.*--sentinel-port/);
+          assert.match(local.stderr, /port 6300 is not available.*--agent-port/);
         } finally {
           await Promise.all([local.end("SIGTERM"), other.end("SIGTERM")]);
         }

@@ -116,11 +116,11 @@ export class Workload {
   async #playStrictly(lane: Lane): Promise<void> {
     const startMs = performance.now();
     const { key, endings } = await this.#play(lane);
-    // The manual says that Redisson's fair lock can miss the unlock message.
+    // Redisson's fair lock can miss the unlock message.
     const leases = lane.round.includes("fair") ? 2 : 1;
     if (performance.now() - startMs > 0.9 * leases * LEASE_MS)
       this.#report(lane, "waited for a lease");
-    // node-redis and ShedLock do not wait for a lock.
+    // ShedLock does not wait for a lock.
     if (
       !endings.includes("released") ||
       !endings.every((ending) => /^released$|lock taken$/.test(ending))

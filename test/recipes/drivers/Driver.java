@@ -1,3 +1,4 @@
+import java.net.URI;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.HashMap;
@@ -10,16 +11,46 @@ import java.util.concurrent.locks.Lock;
 import java.util.function.Function;
 import net.javacrumbs.shedlock.core.LockConfiguration;
 import net.javacrumbs.shedlock.core.LockProvider;
+import net.javacrumbs.shedlock.core.SimpleLock;
+import net.javacrumbs.shedlock.provider.redis.spring.RedisLockProvider;
+import org.redisson.Redisson;
 import org.redisson.api.RScript;
 import org.redisson.api.RedissonClient;
+import org.redisson.config.Config;
+import org.springframework.dao.DataAccessException;
+import org.springframework.data.redis.connection.RedisStandaloneConfiguration;
+import org.springframework.data.redis.connection.jedis.JedisConnectionFactory;
+import org.springframework.integration.redis.util.RedisLockRegistry;
 import org.springframework.scheduling.concurrent.ThreadPoolTaskScheduler;
 
 /** Runs the Java recipe that its argument names. See test/languages/driver.ts for the protocol. */
 public class Driver {
   private static final Duration LEASE = Duration.ofSeconds(10);
+  /** With an agent, the clients have default settings, apart from the lease, and no error is expected. */
+  private static final String AGENT_URL = System.getenv("LOCK_URL");
 
   interface Library {
     void hold(String key, String kind, Runnable granted, CountDownLatch release) throws Exception;
+  }
+
+  static <T> T withLock(Lock lock, Callable<T> work) throws Exception {
+    lock.lock();
+    try {
+      return work.call();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  static SimpleLock extend(SimpleLock lock) throws InterruptedException {
+    for (int attemptsLeft = AGENT_URL == null ? 20 : 0; ; attemptsLeft--) {
+      try {
+        return lock.extend(LEASE, Duration.ZERO).orElseThrow();
+      } catch (DataAccessException error) {
+        if (attemptsLeft == 0) throw error;
+        Thread.sleep(100);
+      }
+    }
   }
 
   static Library redisson(RedissonClient client) {
@@ -30,18 +61,18 @@ public class Driver {
         return null;
       };
       switch (kind) {
-        case "mutex" -> RedissonLocks.withLock(client.getLock(key), work);
-        case "fair" -> RedissonLocks.withLock(client.getFairLock(key), work);
-        case "read" -> RedissonLocks.withLock(client.getReadWriteLock(key).readLock(), work);
-        case "write" -> RedissonLocks.withLock(client.getReadWriteLock(key).writeLock(), work);
-        case "reentrant" -> RedissonLocks.withLock(client.getLock(key), () -> {
-          RedissonLocks.withLock(client.getLock(key), () -> null);
+        case "mutex" -> withLock(client.getLock(key), work);
+        case "fair" -> withLock(client.getFairLock(key), work);
+        case "read" -> withLock(client.getReadWriteLock(key).readLock(), work);
+        case "write" -> withLock(client.getReadWriteLock(key).writeLock(), work);
+        case "reentrant" -> withLock(client.getLock(key), () -> {
+          withLock(client.getLock(key), () -> null);
           return work.call();
         });
         case "semaphore" -> {
           var semaphore = client.getSemaphore(key);
           semaphore.trySetPermits(2);
-          while (!semaphore.tryAcquire()) Thread.sleep(20);
+          semaphore.acquire();
           work.call();
           semaphore.release();
         }
@@ -78,17 +109,32 @@ public class Driver {
       var task = new LockConfiguration(Instant.now(), key, LEASE, Duration.ZERO);
       var lock = provider.lock(task).orElseThrow(() -> new Exception("lock taken"));
       granted.run();
-      while (!release.await(3, TimeUnit.SECONDS)) lock = lock.extend(LEASE, Duration.ZERO).orElseThrow();
+      while (!release.await(3, TimeUnit.SECONDS)) lock = extend(lock);
       lock.unlock();
     };
   }
 
-  static Library open(String name) throws Exception {
-    if (name.equals("Redisson")) return redisson(RedissonLocks.connect());
-    if (name.equals("ShedLock")) return shedLock(SpringLocks.shedLock(SpringLocks.connect()));
+  static RedissonClient redissonAtAgent() {
+    var config = new Config().setLockWatchdogTimeout(LEASE.toMillis());
+    config.useSingleServer().setAddress(AGENT_URL);
+    return Redisson.create(config);
+  }
+
+  static JedisConnectionFactory jedisAtAgent() {
+    var url = URI.create(AGENT_URL);
+    return new JedisConnectionFactory(new RedisStandaloneConfiguration(url.getHost(), url.getPort()));
+  }
+
+  static Library open(String name) {
+    if (name.equals("Redisson")) return redisson(AGENT_URL == null ? RedissonLocks.connect() : redissonAtAgent());
+    var connections = AGENT_URL == null ? SpringLocks.connect() : jedisAtAgent();
+    connections.afterPropertiesSet();
+    if (name.equals("ShedLock")) return shedLock(new RedisLockProvider.Builder(connections).safeUpdate(true).build());
     var scheduler = new ThreadPoolTaskScheduler();
     scheduler.initialize();
-    return spring(SpringLocks.registry(SpringLocks.connect(), scheduler)::obtain);
+    var registry = new RedisLockRegistry(connections, "locks", LEASE);
+    registry.setRenewalTaskScheduler(scheduler);
+    return spring(registry::obtain);
   }
 
   static void run(Library library, String job, String[] lock, CountDownLatch release) {

@@ -2,9 +2,25 @@
 import os
 import sys
 import threading
-from concurrent.futures import ThreadPoolExecutor
+import time
 
-from locks import client, with_lock
+import redis
+
+import locks
+
+# With an agent, the client has default settings and no error is expected.
+url = os.getenv("LOCK_URL")
+client = redis.Redis.from_url(url) if url else locks.client
+
+
+def renew(lock):
+    for attempts_left in range(0 if url else 20, -1, -1):
+        try:
+            return lock.reacquire()
+        except redis.RedisError as error:
+            if attempts_left == 0 or isinstance(error, redis.exceptions.LockError):
+                raise
+            time.sleep(0.1)
 
 
 def report(job, event):
@@ -22,17 +38,14 @@ def count(job, key, release):
 def hold(job, name, release):
     key, kind = name.split("/")
 
-    def work(renew):
-        report(job, "granted")
-        while not release.wait(3):
-            with ThreadPoolExecutor() as other_thread:
-                other_thread.submit(renew).result()
-
     try:
         if kind == "counter":
             count(job, key, release)
         else:
-            with_lock(key, work)
+            with client.lock(key, timeout=10) as lock:
+                report(job, "granted")
+                while not release.wait(3):
+                    renew(lock)
         report(job, "ended released")
     except Exception as error:
         report(job, f"ended {type(error).__name__}: {error}")
