@@ -24,9 +24,9 @@ suite(
         const clients = [six, six.duplicate(), five as unknown as Redis];
         const problems: unknown[] = [];
         const messages: string[] = [];
-        for (const client of [...clients, subscriber as unknown as Redis]) {
-          client.on("error", (error) => problems.push(error));
-          client.on("close", () => problems.push("closed"));
+        for (const [index, client] of [...clients, subscriber as unknown as Redis].entries()) {
+          client.on("error", ({ message }) => problems.push(`client ${index}: ${message}`));
+          client.on("close", () => problems.push(`client ${index} was closed`));
         }
         const stop = new AbortController();
         const counts = clients.map(() => 0);
@@ -37,7 +37,6 @@ suite(
           }
         };
         try {
-          await subscriber.on("message", (_, text) => messages.push(text)).subscribe("news");
           const loops = Promise.all(clients.map(count)).catch((error: unknown) =>
             problems.push(error),
           );
@@ -62,6 +61,7 @@ suite(
           }
           stop.abort();
           await loops;
+          await subscriber.on("message", (_, text) => messages.push(text)).subscribe("news");
           await six.eval("return redis.call('publish', 'news', 'once')", 0);
           await until("the message arrives", () => messages.length > 0);
           const large = "x".repeat(500_000);

@@ -46,7 +46,7 @@ suite(
         await withPaxlock({ port: nodePort, args: ["--requirepass", "secret"] }, async (node) => {
           assert.is((await ready(args)).code, 0);
           const [client, direct] = [await RespClient.connect({ port }), await node.client()];
-          assert.match(String(await client.call("GET", "a")), "NOAUTH");
+          assert.match(JSON.stringify(await client.call("GET", "a")), "NOAUTH");
           for (const each of [client, direct]) await each.call("AUTH", "secret");
           await client.send(encodeCommand(["BLPOP", "list", 0]));
           await until("the client waits", async () =>

@@ -26,7 +26,8 @@ export async function awaitAgent(entrance: Entrance, waitMs: Millis): Promise<vo
     let reply = "";
     try {
       for await (const text of socket) if ((reply += String(text)).includes("\n")) break;
-      if (reply.startsWith("+OK")) return null;
+      // Before 0.11.0, a tenant may not send this command. The agent relays only to a node that serves clients.
+      if (/^(\+OK|-NOPERM)/.test(reply)) return null;
       if (reply !== "") problem = reply.slice(1).trim();
     } catch (thrown) {
       const { code = "" } = thrown as NodeJS.ErrnoException;

@@ -21,6 +21,7 @@ const OWN: ReadonlySet<string> = new Set([
   ...["pubsub|channels", "pubsub|numpat", "pubsub|numsub", "pubsub|help"],
   ...["pubsub|shardchannels", "pubsub|shardnumsub"],
   ...["auth", "echo", "hello", "ping", "quit", "reset", "select", "time", "role", "info"],
+  "paxos.health",
   ...["client|caching", "client|getname", "client|getredir", "client|help", "client|id"],
   ...["client|info", "client|no-evict", "client|no-touch", "client|reply", "client|setinfo"],
   ...["client|setname", "client|tracking", "client|trackinginfo", "client|unblock"],
