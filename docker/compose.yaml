@@ -1,4 +1,4 @@
-# A trial cluster on one machine: three nodes behind HAProxy (port 6300), Prometheus with alerts
+# A trial cluster on one machine: three nodes behind an agent (port 6300), Prometheus with alerts
 # (http://localhost:9090) and Grafana with a dashboard (http://localhost:3000).
 #   docker compose -f docker/compose.yaml up --build
 # To start only the nodes, append: node1 node2 node3
@@ -67,11 +67,14 @@ services:
       PAXLOCK_ANNOUNCE_SENTINEL_PORT: 26381
     ports: ["127.0.0.1:6381:6379", "127.0.0.1:26381:26379", "127.0.0.1:8082:8080"]
     volumes: ["node3:/var/lib/paxlock"]
-  haproxy:
-    image: haproxy:lts-alpine
+  # Applications log in themselves. In production, run an agent beside each application.
+  agent:
+    image: ${PAXLOCK_IMAGE:-paxlock}
+    pull_policy: never
     restart: unless-stopped
+    stop_grace_period: 30s
+    command: ["agent", "--allow-remote", "--address", "node1:6379,node2:6379,node3:6379"]
     ports: ["127.0.0.1:6300:6379"]
-    volumes: ["./haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro"]
     depends_on: [node1, node2, node3]
   prometheus:
     image: prom/prometheus:latest

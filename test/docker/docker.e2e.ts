@@ -1,5 +1,5 @@
 /**
- * Builds `docker/Dockerfile` on a real Docker engine, and starts three nodes, HAProxy and Prometheus from
+ * Builds `docker/Dockerfile` on a real Docker engine, and starts three nodes, an agent and Prometheus from
  * `docker/compose.yaml`. One node is then partitioned from the others and reconnected.
  *
  * The test environment cannot download anything. Third-party images are therefore replaced with images built
@@ -31,7 +31,7 @@ import { Engine } from "./engine.ts";
 const root = fileURLToPath(new URL("../../", import.meta.url));
 const CLI = "/opt/paxlock/dist/cli/main.js";
 const NODES = ["node1", "node2", "node3"] as const;
-type Service = (typeof NODES)[number] | "haproxy";
+type Service = (typeof NODES)[number] | "agent";
 const PASSWORD = "secret";
 const WAIT_LIMIT_MS = 120_000;
 /** Each probe starts at least one process, so probes are infrequent. */
@@ -136,7 +136,7 @@ suite(
             (await engine.compose(context, args)).stdout.trim();
           const builds = [...(await compose("config")).matchAll(/^ +build:/gm)];
           assert.is(builds.length, 1, "services that build one tag at the same time may fail");
-          await compose("up", "--detach", "--no-build", ...NODES, "haproxy", "prometheus");
+          await compose("up", "--detach", "--no-build", ...NODES, "agent", "prometheus");
           for (const service of NODES) containers.set(service, await compose("ps", "-q", service));
           await untilWell(engine);
           await checkHealth(engine);
@@ -146,8 +146,8 @@ suite(
           assert.is(await redis(engine, "node3", "GET", KEYS[0] ?? ""), '"me"');
 
           await checkMonitoring(engine, await compose("ps", "-q", "prometheus"));
-          containers.set("haproxy", await compose("ps", "-q", "haproxy"));
-          assert.is(await redis(engine, "haproxy", "GET", KEYS[0] ?? ""), '"me"');
+          containers.set("agent", await compose("ps", "-q", "agent"));
+          assert.is(await redis(engine, "agent", "GET", KEYS[0] ?? ""), '"me"');
 
           await cutOff(engine);
 
@@ -170,7 +170,6 @@ suite(
     needs: [
       "dockerd",
       "docker-compose",
-      "haproxy",
       "nsenter",
       "prometheus",
       "redis-cli",
@@ -185,10 +184,6 @@ suite(
 async function importStandIns(engine: Engine): Promise<void> {
   const ofShell = ["sh", "mkdir", "chown", "chmod", "ln"].map((name) => `/bin/${name}`);
   await engine.importStandIn("stand-in", { programs: [process.execPath, ...ofShell] });
-  await engine.importStandIn("haproxy:lts-alpine", {
-    programs: [findProgram("haproxy") ?? ""],
-    changes: ['CMD ["haproxy", "-f", "/usr/local/etc/haproxy/haproxy.cfg"]'],
-  });
   await engine.importStandIn("prom/prometheus:latest", {
     programs: [findProgram("prometheus") ?? ""],
     changes: ['ENTRYPOINT ["prometheus"]', "WORKDIR /prometheus"],

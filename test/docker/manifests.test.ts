@@ -13,6 +13,8 @@ import ts from "typescript";
 import * as assert from "uvu/assert";
 import { parse } from "yaml";
 import { present } from "../../src/base/assert.ts";
+import { AGENT_COMMAND } from "../../src/cli/own-commands.ts";
+import { splitOptions } from "../../src/cli/own-options.ts";
 import type { Configuration } from "../../src/config/configuration.ts";
 import { loadConfiguration } from "../../src/config/load.ts";
 import { DEFAULT_CLUSTER_ID } from "../../src/config/options.ts";
@@ -184,9 +186,9 @@ suite(
     test("every pod has the settings that restricted Pod Security requires", () => {
       const pods = podsIn(MANIFESTS.map((name) => resources(read(name))));
       assert.is(pods.length, MANIFESTS.length);
-      for (const { securityContext: pod, containers } of pods) {
+      for (const { securityContext: pod, containers, initContainers = [] } of pods) {
         assert.equal([pod?.runAsNonRoot, pod?.seccompProfile?.type], [true, "RuntimeDefault"]);
-        for (const { name, securityContext: own } of containers) {
+        for (const { name, securityContext: own } of [...initContainers, ...containers]) {
           assert.equal(
             [own?.allowPrivilegeEscalation, own?.capabilities],
             [false, { drop: ["ALL"] }],
@@ -194,6 +196,34 @@ suite(
           );
         }
       }
+    });
+
+    test("the agent is a native sidecar on loopback, which lists every node and is probed on its own port", () => {
+      const [pod] = podsIn(resources(read("kubernetes-agent.yaml")));
+      const sidecar = present(pod?.initContainers?.[0], "there is a sidecar");
+      const [command, ...args] = sidecar.args ?? [];
+      const { own, serve } = splitOptions(args, AGENT_COMMAND);
+      const probe = splitOptions(
+        sidecar.startupProbe?.exec?.command?.slice(2) ?? [],
+        AGENT_COMMAND,
+      );
+      const { bind, port, tlsFiles, passwordSource } = configurationOf(
+        podVariables("billing", {}, sidecar),
+      );
+      const nodes = configurationOf(podVariables("paxlock-1"));
+      const mount = sidecar.volumeMounts?.find(({ name }) => name === pod?.volumes?.[0]?.name);
+
+      assert.equal([command, sidecar.restartPolicy, bind], ["agent", "Always", ["127.0.0.1"]]);
+      assert.equal(
+        own.get("address")?.split(","),
+        nodes.peers.map(
+          ({ address }) => `rediss://${address.split(":")[0]}.default.svc:${nodes.tlsPort}`,
+        ),
+      );
+      assert.equal([probe.own.has("ready"), probe.serve, serve], [true, [], []]);
+      assert.is(pod?.containers[0]?.env?.[0]?.value, `redis://localhost:${port}`);
+      for (const path of [tlsFiles.ca, passwordSource])
+        assert.ok(path.startsWith(`${mount?.mountPath}/`), path);
     });
 
     test("every port of a pod uses TLS", () => {
@@ -251,7 +281,7 @@ suite(
         >;
       };
       assert.equal(Object.keys(services), [
-        ...["node1", "node2", "node3", "haproxy", "prometheus", "grafana", "postgres"],
+        ...["node1", "node2", "node3", "agent", "prometheus", "grafana", "postgres"],
       ]);
       for (const [service, { volumes = [], environment = {} }] of Object.entries(services)) {
         for (const volume of volumes.filter((each) => each.startsWith("."))) {
