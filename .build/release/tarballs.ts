@@ -35,9 +35,8 @@ export async function tryTarballs(tarballs: readonly string[]): Promise<void> {
     await output({ command: "npm", args: ["install", "--no-audit", ...packages], cwd });
 
     const [port, first] = [await freePortRange(3, 10_000), await freePortRange(3, 3)];
-    const ported = (text: string): string => String(first + Number(text) - 26_379);
     const programs = [
-      printedFile("lock.mjs", "README.md").replaceAll(/\b263(79|80|81)\b/g, ported),
+      printedFile("lock.mjs", "README.md").replace("6300", String(first)),
       `import { createClient } from "paxlock-client";
       const client = createClient({ addresses: ["127.0.0.1:${port}"] });
       console.log("fencing token", String((await client.acquire("key")).token));
@@ -50,7 +49,7 @@ export async function tryTarballs(tarballs: readonly string[]): Promise<void> {
         "local",
         "--port",
         `${port}`,
-        "--sentinel-port",
+        "--agent-port",
         `${first}`,
         "--http-port",
         `${first + 3}`,

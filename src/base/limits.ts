@@ -1311,7 +1311,10 @@ export const HISTORY_BATCH_BYTES = 1024 * 1024;
  */
 export const STOP_PERMIT_MS = 120_000;
 
-/** How long an agent keeps a connection open while no node is available for its commands or messages. */
+/**
+ * How long an agent keeps a connection open while no node is available for its commands or messages. It covers an
+ * election, and then lets the application see the outage.
+ */
 export const AGENT_PATIENCE_MS = 5_000;
 
 /** Unanswered input that an agent keeps for one connection. With more, a node failure closes the connection. */
@@ -1320,11 +1323,11 @@ export const STREAM_KEPT_BYTES_MAX = 4 * 1024 * 1024;
 /** Unanswered input that an agent keeps for all connections. Above it, a connection may keep only 256 KB. */
 export const AGENT_KEPT_BYTES_MAX = 64 * 1024 * 1024;
 
-/** How long a node keeps the messages of scripts, to replay them to subscribers whose agent has moved. */
+/** How long a node keeps the messages of scripts. It replays them to subscribers whose agent has moved. */
 export const REPLAY_MS = 10_000;
 
 /** Memory for the messages that a node keeps for replay. A subscriber that needs an older message is closed. */
 export const REPLAY_BYTES_MAX = 16 * 1024 * 1024;
 
-/** A node closes the link of an agent that has sent nothing for this long. A working agent probes once per second. */
+/** Silence after which a node closes the link of an agent. A working agent probes once per second. */
 export const LINK_IDLE_MS = 60_000;

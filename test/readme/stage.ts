@@ -20,8 +20,8 @@ const STOP_LIMIT_MS = 60_000;
 /** The first client port in the documentation. Peer ports are 10000 higher. */
 const DEFAULT_PORT = 6379;
 const PORTS = 6;
-/** The Sentinel ports of `npm start`. */
-const SENTINEL_PORTS = [26_379, 26_380, 26_381];
+/** The agent's port of `npm start`. */
+const AGENT_PORT = /\b6300\b/g;
 /** Mapped to the last client port, so a page that uses it runs a single node. */
 const HTTP_PORT = /\b8080\b/g;
 /** The examples that run in the checkout are simulations, so they take `node` from this directory. */
@@ -51,7 +51,7 @@ const READY_LINES = [/^\{.*"msg":"ready".*\}$/m, /^ready; try: /m];
 export class Stage {
   readonly folder: string;
   readonly port: number;
-  readonly #sentinelPort: number;
+  readonly #agentPort: number;
   readonly #programs: string;
   /** Environment variables for every command, including those that the page has exported. */
   readonly variables: Record<string, string> = {};
@@ -59,8 +59,8 @@ export class Stage {
   /** Nodes that the page's commands have started in the background. */
   readonly #beside: ManagedProcess[] = [];
 
-  private constructor(folder: string, port: number, sentinelPort: number) {
-    this.#sentinelPort = sentinelPort;
+  private constructor(folder: string, port: number, agentPort: number) {
+    this.#agentPort = agentPort;
     this.folder = join(folder, "reader");
     this.port = port;
     this.#programs = join(folder, "programs");
@@ -71,7 +71,7 @@ export class Stage {
     const stage = new Stage(
       folder,
       await freePortRange(PORTS, PEER_DISTANCE),
-      await freePortRange(SENTINEL_PORTS.length, PEER_DISTANCE),
+      await freePortRange(1, PEER_DISTANCE),
     );
     const client = findProgram("redis-cli");
     if (client === null) throw new Error("redis-cli is not installed; declare it in `needs`");
@@ -120,9 +120,7 @@ export class Stage {
         ported = ported.replace(pattern, String(this.port + distance + step));
       }
     }
-    for (const [step, port] of SENTINEL_PORTS.entries()) {
-      ported = ported.replaceAll(`port: ${port}`, `port: ${this.#sentinelPort + step}`);
-    }
+    ported = ported.replace(AGENT_PORT, String(this.#agentPort));
     return ported.replace(HTTP_PORT, String(this.port + PORTS - 1));
   }
 
@@ -174,7 +172,7 @@ export class Stage {
     const [command, first] = npm === undefined ? ["npm", []] : [process.execPath, [npm]];
     const directory = join(this.folder, "paxlock-data");
     const options = ["--port", String(this.port), "--dir", directory];
-    options.push("--sentinel-port", String(this.#sentinelPort));
+    options.push("--agent-port", String(this.#agentPort));
     await this.#started(
       new ManagedProcess({
         command,

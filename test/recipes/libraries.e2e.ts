@@ -5,13 +5,7 @@
 import { TOOLCHAINS } from "../languages/projects.ts";
 import { haproxyVariables, withHaproxy } from "../support/haproxy.ts";
 import { suite } from "../support/suite.ts";
-import {
-  FAULTS,
-  ROLES,
-  survive,
-  withTestbed,
-  type Testbed,
-} from "./node-faults.ts";
+import { FAULTS, ROLES, survive, withTestbed, type Testbed } from "./node-faults.ts";
 import { balancedRecipes, nodeRecipes, otherRecipes, type Programs } from "./programs.ts";
 import { runAsTenant } from "./tenant.ts";
 

@@ -162,7 +162,10 @@ async function startAgent({ cwd, site }: DeployedCluster): Promise<string> {
 }
 
 /** Runs the recipes of `build`, and with `isBalanced` also the one behind HAProxy. With `hasAgent`, the drivers use the application's agent instead of the printed connections. */
-export async function playLifecycle(build: Build, { isBalanced = false, hasAgent = false } = {}): Promise<void> {
+export async function playLifecycle(
+  build: Build,
+  { isBalanced = false, hasAgent = false } = {},
+): Promise<void> {
   await withDeployedCluster(async (cluster) => {
     const { cwd, ports } = cluster;
     const programs = {

@@ -8,14 +8,7 @@ import { freePort } from "../support/ports.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import { until } from "../support/until.ts";
 import { withMutingRelay, type MutingRelay } from "./muting-relay.ts";
-import {
-  acquire,
-  attempt,
-  isGranted,
-  LEASE_MS,
-  type Build,
-  type Programs,
-} from "./programs.ts";
+import { acquire, attempt, isGranted, LEASE_MS, type Build, type Programs } from "./programs.ts";
 
 interface Outcome {
   readonly acquire: "succeeds" | "fails" | "waits for its own lease" | "counts twice";

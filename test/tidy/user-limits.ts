@@ -99,6 +99,20 @@ export const USER_LIMITS: ReadonlyMap<string, readonly LimitRow[]> = new Map<str
     ],
   ],
   [
+    "Agents",
+    [
+      "AGENT_PATIENCE_MS",
+      "STREAM_KEPT_BYTES_MAX",
+      "AGENT_KEPT_BYTES_MAX",
+      "REPLAY_MS",
+      "REPLAY_BYTES_MAX",
+      "LINK_IDLE_MS",
+      "RECEIPT_KEPT_MS",
+      "RECEIPT_REPLY_BYTES_MAX",
+      "RECEIPTS_BYTES_MAX",
+    ],
+  ],
+  [
     "Users and tenants",
     [
       "USERS_MAX",
