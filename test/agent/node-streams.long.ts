@@ -210,6 +210,24 @@ suite("streams on a simulated node", (test) => {
     assert.match(link.text, /^-UNKNOWN .*ERR/);
   });
 
+  test("a subscriber that comes from a node that was ahead gets only later messages", () => {
+    const node = new TestNode();
+    const publish = (text: string): TestLink => node.run(`EVAL "${CALL}" 0 publish c ${text}`);
+    const first = node.run("SUBSCRIBE c");
+    publish("one");
+    const cursor = present(MessageCursor.decode(first.resumed().cursor), "the cursor is valid");
+    let index = 0;
+    while (cursor.includes({ group: 0, index, position: 1 })) index += 1;
+    cursor.advanceThroughEntry(0, index);
+    const second = new TestLink(node);
+    second.send({ ...first.resumed(), cursor: cursor.encode() });
+    publish("two");
+    publish("three");
+
+    assert.match(first.text, /one.*two.*three/s);
+    assert.is(second.text, encodeCommand(["message", "c", "three"]));
+  });
+
   test("a replay cannot be resumed between two copies of a message", () => {
     const node = new TestNode();
     const first = node.run("SUBSCRIBE c", "PSUBSCRIBE c*");

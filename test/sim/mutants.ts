@@ -78,6 +78,9 @@ const CLIENTS = ["--real-clients"] as const;
 /** Small runs in which streams send their commands through several nodes. */
 const RESENDS = ["--resends", "--short", "--clients=1", "--element-clients=0"] as const;
 
+/** Runs in which applications use agents. */
+const AGENTS = ["--agents=chaos", "--reads=quorum"] as const;
+
 export const MUTANTS: readonly Mutant[] = [
   {
     title: "a late shared request of the client downgrades its lock",
@@ -1698,5 +1701,86 @@ export const MUTANTS: readonly Mutant[] = [
     find: "    if (this.name !== null) return;\n",
     replace: "",
     flags: RESENDS,
+  },
+  {
+    title: "a stream releases the receipts of resent commands [S2]",
+    file: "server/streams/stream.ts",
+    find: "releaseAfter: this.#opened.resentThrough,",
+    replace: "releaseAfter: 0,",
+    known: "mutant-9",
+    runs: 200,
+    flags: AGENTS,
+  },
+  {
+    title: "an agent does not mark the commands that it resends [S2]",
+    file: "agent/stream.ts",
+    find: "this.#resentThrough = Math.max(this.#resentThrough, ranThrough);",
+    replace: "this.#resentThrough = this.#answered;",
+    flags: AGENTS,
+  },
+  {
+    title: "a resumed subscriber gets no replay [S5]",
+    file: "server/streams/stream-messages.ts",
+    find: "of frames ?? [])",
+    replace: "of [])",
+    flags: AGENTS,
+  },
+  {
+    title: "a resumed subscriber gets messages again from a node that lags [S5]",
+    file: "server/streams/stream-messages.ts",
+    find: "if (!this.#cursor.advance(origin)) return false;",
+    replace: "this.#cursor.advance(origin);",
+    scenario: { file: "agent/node-streams.long.ts", title: "from a node that was ahead" },
+  },
+  {
+    title: "a node replays messages although it has missed some [S5]",
+    file: "server/streams/message-log.ts",
+    find: "if (!cursor.includesAll(this.#start)) return null;",
+    replace: "",
+    flags: AGENTS,
+  },
+  {
+    title: "an agent resumes a subscriber from its first cursor [S5]",
+    file: "agent/stream.ts",
+    find: "if (cursor !== null) this.#cursor",
+    replace: "if (cursor !== null && this.#cursor.length === 0) this.#cursor",
+    flags: AGENTS,
+  },
+  {
+    title: "a resumed stream forgets its database [S5]",
+    file: "server/streams/stream-state.ts",
+    find: "if (db > 0 && db < DATABASES)",
+    replace: "if (false)",
+    flags: AGENTS,
+  },
+  {
+    title: "a resumed WATCH forgets the earlier writes [S5]",
+    file: "server/streams/stream.ts",
+    find: "restoreVersions(session, restoring.state);",
+    replace: "",
+    flags: AGENTS,
+  },
+  {
+    title: "a node runs a resent wait again [S8]",
+    file: "server/streams/stream.ts",
+    find: "} else if (isResent) {",
+    replace: "} else if (false) {",
+    flags: AGENTS,
+  },
+  {
+    title: "an agent resumes a stream that is tied to its node [S8]",
+    file: "agent/stream.ts",
+    find: "this.#isResumable = frame.isResumable;",
+    replace: "",
+    known: "mutant-26",
+    runs: 200,
+    flags: AGENTS,
+  },
+  {
+    title: "an agent never becomes more patient",
+    file: "agent/judge.ts",
+    find: "Math.min(2 * this.#factor, PATIENCE_FACTOR_MAX)",
+    replace: "1",
+    flags: ["--agents=overload", "--reads=quorum"],
   },
 ];

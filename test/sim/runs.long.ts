@@ -5,10 +5,11 @@
 import * as assert from "uvu/assert";
 import { suite } from "../support/suite.ts";
 import { simulate } from "./command-line.ts";
-import { OF_EARLY_ANSWERS, OF_PACING, OF_SLICES } from "./tally.ts";
+import { OF_AGENTS, OF_EARLY_ANSWERS, OF_PACING, OF_SLICES } from "./tally.ts";
 
 const RUNS = 100;
 const CLIENT_RUNS = 150;
+const AGENT_RUNS = 40;
 const PACED_RUNS = 5;
 const SLICED_RUNS = 12;
 const EARLY_RUNS = 30;
@@ -39,6 +40,12 @@ suite(
     test(`${CLIENT_RUNS} runs with real clients pass, and a seed always produces the same run`, async () => {
       await passed("--real-clients", "--seed=ci", `--runs=${CLIENT_RUNS}`);
       await passed("--real-clients", "--seed=ci", "--runs=5", "--twice");
+    });
+
+    test(`${AGENT_RUNS} runs with agents pass, and a seed always produces the same run`, async () => {
+      const output = await passed("--agents=any", "--seed=ci", `--runs=${AGENT_RUNS}`);
+      for (const kind of OF_AGENTS) assert.match(output, new RegExp(`^ +${kind} +[1-9]`, "m"));
+      await passed("--agents=chaos", "--seed=ci", "--runs=2", "--twice");
     });
 
     test(`${SLICED_RUNS} runs that apply entries in slices pass, and slices meet faults`, async () => {

@@ -154,7 +154,8 @@ export class Application implements ConnectionOwner {
     });
   }
 
-  #noteError(result: Result, [[verb] = [], ...later]: readonly Command[]): void {
+  #noteError(result: Result, [command, ...later]: readonly Command[]): void {
+    const verb = command?.[0];
     if (result === undefined || !isErrorReply(result)) return;
     this.world.tally.add("agent errors");
     // A pipeline gets these errors instead of being reordered by a resend or a slot move.
