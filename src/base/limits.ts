@@ -412,8 +412,8 @@ export const RESERVED_CLIENTS_PARTS = 10;
 export const RESTRICTED_SCRIPT_MS = 10_000;
 
 /**
- * Steps per call of a restricted script. A call that needs more fails with `QUOTA`, and so does one with more than 1,000
- * commands. Scripts that release or extend a lock need about 1,000 steps.
+ * Interpreter steps per call of a restricted script. A call that needs more fails with `QUOTA`, and so does one with more
+ * than 1,000 commands. Scripts that release or extend a lock need about 1,000 interpreter steps.
  */
 export const RESTRICTED_SCRIPT_STEPS = 100_000;
 
@@ -1079,8 +1079,8 @@ export const REQUEST_BULK_BYTES_MAX = 512 * 1024 * 1024;
 export const TRANSACTION_REPLY_BYTES_MAX = 8 * 1024 * 1024;
 
 /**
- * Steps of a script or transaction, including the work of its commands. Other requests wait meanwhile. Here, a step of the
- * interpreter counts as 4, a small read as about 300, a small write as 500 to 900, and a returned element as 32.
+ * Steps of a script or transaction, including the work of its commands. Other requests wait meanwhile. An interpreter
+ * step counts as 4 steps, a small read as about 300, a small write as 500 to 900, and a returned element as 32.
  * Compilation, copied bytes and searched elements count too. An administrator can [raise it](../operations.md#raise-the-step-limit).
  */
 export const OPERATION_STEPS_MAX = 20_000_000;
@@ -1191,8 +1191,9 @@ export const STRING_BYTES_MAX = 2 ** 29 - 24;
 // --- scripts -------------------------------------------------------------------------------------
 
 /**
- * Steps of a script. A step is a fixed amount of the interpreter's work, about two simple Lua instructions. Other requests
- * wait meanwhile: an endless empty loop took about 100 ms, and the [slowest generated script](../isolation-benchmarks.md#scripts) 300 ms.
+ * Interpreter steps of a script. An interpreter step is about two simple Lua instructions, and counts as four of the steps
+ * that limit a script together with its commands. Other requests wait meanwhile: an endless empty loop took about 100 ms,
+ * and the [slowest generated script](../isolation-benchmarks.md#scripts) 300 ms.
  */
 export const SCRIPT_STEPS_MAX = 5_000_000;
 
