@@ -1,5 +1,9 @@
 /** Draws the cluster and the faults of a run with agents. */
-import { CATCH_UP_ENTRIES_MAX, CHECKPOINT_LOG_BYTES } from "../../../src/base/limits.ts";
+import {
+  CATCH_UP_ENTRIES_MAX,
+  CHECKPOINT_LOG_BYTES,
+  RECEIPT_KEPT_MS,
+} from "../../../src/base/limits.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { Swarm } from "../swarm.ts";
 
@@ -64,6 +68,7 @@ export function drawShape(random: Prng, theme: Theme): Partial<Swarm> {
     reads: isChaos ? random.pick(["quorum", "lease"] as const) : "quorum",
     checkpointBytes: isForgetful ? 5_000 : CHECKPOINT_LOG_BYTES,
     keptEntries: isForgetful ? 8 : CATCH_UP_ENTRIES_MAX,
+    ...(!isChaos && { receiptKeptMs: RECEIPT_KEPT_MS }),
     ...(theme === "split" && WITH_SPLIT),
   };
 }
