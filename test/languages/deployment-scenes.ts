@@ -39,7 +39,7 @@ interface SecureCluster {
   readonly nodes: readonly ManagedProcess[];
 }
 
-/** Runs the cluster and creates the users of `docs/security.md`. Its third node also requires client certificates. */
+/** Runs the cluster of `docs/security.md`, with its users and the example tenant. Node 3 requires client certificates. */
 async function withSecureCluster(
   body: (cluster: SecureCluster) => Promise<unknown>,
 ): Promise<void> {
@@ -67,10 +67,12 @@ async function withSecureCluster(
         "the cluster is well",
         async () => (await runPaxlock(status, { cwd })).code === 0,
       );
-      const setup = printed(
-        "security.md",
-        /(?<=^\$ )(export .*|redis-cli .* (ACL SETUSER|TENANT SET) .*)/gm,
-      );
+      const setup = [
+        ...printed("security.md", /(?<=^\$ )(export .*|redis-cli .* ACL SETUSER .*)/gm),
+        ...printed("tenants.md", /(?<=^\$ redis-cli )(ACL SETUSER|TENANT SET) .*/gm).map(
+          (command) => `redis-cli --tls --cacert ca.pem ${command}`,
+        ),
+      ];
       const replies = await shell(
         cwd,
         setup.map((line) => line.replace("redis-cli", `$& -p ${ports[0]}`)),

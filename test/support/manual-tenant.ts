@@ -1,4 +1,4 @@
-/** The example tenant of `docs/security.md`, with which every tested library must work. */
+/** The example tenant of `docs/tenants.md`, with which every tested library must work. */
 import { once } from "node:events";
 import { connect, createServer, type AddressInfo, type Socket } from "node:net";
 import { printed } from "../languages/printed.ts";
@@ -6,7 +6,7 @@ import { taken } from "./moves.ts";
 import type { PaxlockCluster } from "./paxlock-cluster.ts";
 
 /** The options of its `TENANT SET`. */
-export const [MANUAL_LIMITS = ""] = printed("security.md", /(?<=TENANT SET orders )RATE .*/g);
+export const [MANUAL_LIMITS = ""] = printed("tenants.md", /(?<=TENANT SET orders )RATE .*/g);
 
 export const TENANT_LOGIN = { LOCK_USER: "orders-app", LOCK_PASSWORD: "s3cret" } as const;
 
