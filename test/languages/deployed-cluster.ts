@@ -94,9 +94,9 @@ export class DeployedCluster {
     for (const [index, machine] of this.machines.entries()) machine.id = index + 1;
   }
 
-  /** Returns the environment that `docs/failover.md` gives an application without an agent. */
+  /** Returns the environment that `docs/without-an-agent.md` gives an application without an agent. */
   async variables(): Promise<NodeJS.ProcessEnv> {
-    const [line] = printed("failover.md", /^export LOCK_.*/gm);
+    const [line] = printed("without-an-agent.md", /^export LOCK_.*/gm);
     const lines = (await this.site.run(`${line}; env | grep ^LOCK_`)).trim().split("\n");
     return Object.fromEntries(lines.map((each) => each.split("=") as [string, string]));
   }

@@ -28,7 +28,7 @@ async function createCertificates(cwd: string): Promise<void> {
       // Python 3.13 and later verify like this.
       "openssl verify -x509_strict -CAfile ca.pem node.pem",
       "cp node.pem client.pem; cp node.key client.key",
-      ...printed("languages.md", /^keytool [^`]+/gm),
+      ...printed("java.md", /^keytool [^`]+/gm),
     ]);
   }
 }
@@ -141,7 +141,7 @@ export function deploymentScenes(test: Test, clients: Clients): void {
     const programs = await programsOf(clients);
     await withDeployedCluster(async (cluster) => {
       const files = join(cluster.cwd, "app-billing");
-      await shell(files, printed("languages.md", /^keytool .*/gm));
+      await shell(files, printed("java.md", /^keytool .*/gm));
       const [leader] = cluster.machines;
       assert.ok(leader);
       await cluster.makeLeader(leader);

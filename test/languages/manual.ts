@@ -1,4 +1,4 @@
-/** Runs the examples of `docs/languages.md` and `docs/testing.md` in a project that has installed the package. */
+/** Runs the examples of the language pages and `docs/testing.md` in a project that has installed the package. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -29,9 +29,9 @@ export async function runTypeScript(cwd: string, file: string): Promise<string> 
 /** `port` and the next port belong to a running cluster. */
 export async function runManual(cwd: string, port: number): Promise<void> {
   const docs = join(cwd, "node_modules/paxlock/docs");
-  const names = ["languages.md", "testing.md"]
+  const names = ["python.md", "go.md", "java.md", "testing.md"]
     .flatMap((page) => readMarkdown(readFileSync(join(docs, page), "utf8")).blocks)
-    .filter(({ language }) => language !== "sh")
+    .filter(({ remarks }) => remarks.get("not run") === "test/languages/manual.ts runs it")
     .map(({ text }) => {
       const [, name = ""] = /^\S+ (\S+)\n/.exec(text) ?? [];
       const ported = text.replace(/\b63(79|80)\b/g, (old) => String(port + Number(old) - 6379));
@@ -39,7 +39,11 @@ export async function runManual(cwd: string, port: number): Promise<void> {
       return name;
     });
   const tests = ["example.mts", "lock.test.mjs", "test_lock.py", "lock_test.go"];
-  assert.equal(names, [...PROGRAMS.map(([, main]) => main), ...tests], "every block is run");
+  assert.equal(
+    names,
+    [...PROGRAMS.map(([, main]) => main), ...tests],
+    "every block that names this file is run",
+  );
 
   const env: NodeJS.ProcessEnv = {};
   for (const [language, main] of PROGRAMS) {

@@ -1,4 +1,4 @@
-/** Runs all recipes of `docs/failover.md` while their node fails. */
+/** Runs all recipes of `docs/without-an-agent.md` while their node fails. */
 // runner: release
 // runner: timed (holders must renew their leases in time)
 // runner: online

@@ -1,4 +1,4 @@
-/** Builds a driver around each recipe in `docs/failover.md`. Only the addresses differ from the printed code. */
+/** Builds a driver around each recipe in `docs/without-an-agent.md`. Only the addresses differ from the printed code. */
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -28,7 +28,7 @@ const root = fileURLToPath(new URL("../../", import.meta.url));
 const drivers = join(root, "test/recipes/drivers");
 
 /** Returns the code block whose first line is a comment with this file name. */
-export function printedFile(name: string, page = "docs/failover.md"): string {
+export function printedFile(name: string, page = "docs/without-an-agent.md"): string {
   const { blocks } = readMarkdown(readFileSync(join(root, page), "utf8"));
   const block = blocks.find(({ text }) => /^\S+ (\S+)\n/.exec(text)?.[1] === name);
   if (block === undefined) throw new Error(`${page} does not show ${name}`);
@@ -110,7 +110,7 @@ export const nodeClusterRecipe: Build = async (scratch, ports) => {
 
 export const goClusterRecipe: Build = async (scratch, ports) => {
   const cwd = project(scratch, ports, []);
-  const [locks = ""] = printed("failover.md", /^var locks .*NewClusterClient[^`]+/gm);
+  const [locks = ""] = printed("without-an-agent.md", /^var locks .*NewClusterClient[^`]+/gm);
   const code = printedFile("locks.go").replace(/^var locks .*?^\}\)+\n/ms, locks);
   writeFileSync(join(cwd, "locks.go"), withAddresses(code, ports));
   return { "redsync-cluster": await goProgram(cwd, join(root, "test/clients/go"), ".") };

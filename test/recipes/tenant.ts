@@ -1,4 +1,4 @@
-/** Runs recipes of `docs/failover.md` as the manual's example tenant. */
+/** Runs recipes of `docs/without-an-agent.md` as the manual's example tenant. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
 import * as assert from "uvu/assert";
