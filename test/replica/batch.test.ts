@@ -2,8 +2,10 @@
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { errorReply } from "../../src/base/reply.ts";
+import { NO_OP } from "../../src/group/no-op.ts";
 import type { OriginSink } from "../../src/group/request.ts";
 import { Batch } from "../../src/replica/batch.ts";
+import { nameOf } from "../machine/named.ts";
 import { suite } from "../support/suite.ts";
 import { setNx } from "./world.ts";
 
@@ -59,6 +61,21 @@ suite("replica/batch", (test) => {
     again.refuse(REFUSED);
     assert.equal(client, [UNKNOWN], "it is told once");
     assert.equal(origin.told, ["refused", "refused"]);
+  });
+
+  test("a cancelled write loses its name, also when its batch is proposed again", () => {
+    const batch = new Batch(7);
+    const names = [nameOf(10, 0), nameOf(20, 0)];
+    for (const [at, name] of names.entries()) {
+      const sink = Object.assign(new Origin(), { context: { name } });
+      batch.addForwarded(setNx("a", "1"), sink, { node: 2, boot: 1, sequence: at + 1, floor: 1 });
+    }
+    batch.cancel(0);
+
+    for (const { operations, names: kept } of [batch, batch.forOrigins()]) {
+      assert.equal(operations, [NO_OP, setNx("a", "1")]);
+      assert.equal(kept, [undefined, names[1]]);
+    }
   });
 
   test("a client that has received UNKNOWN gets no second error", () => {
