@@ -83,7 +83,7 @@ suite(
       });
     });
 
-    test("the events of a tenant's large command are limited, counted and charged", async () => {
+    test("the events of a tenant's large command are limited and counted", async () => {
       await withTemporaryDirectory(async (scratch) => {
         const path = join(scratch, "later", "history.jsonl");
         await withPaxlock(
