@@ -413,7 +413,8 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
    */
   #grant(reply: Reply, isElsewhere: boolean): void {
     const { context, sessions } = this.#host;
-    if (this.#state.kind === "cancelling" && !this.#isNx) {
+    // A cancellation does not undo a pop, and a stopping node would not wait for the lookup of its element.
+    if (this.#state.kind === "cancelling" && !this.#isNx && this.#pop === null) {
       this.#holdBack({ reply, sinceMs: context.clock.boottimeMs() });
       return;
     }

@@ -106,6 +106,21 @@ suite("router/elements-left", (test) => {
     assert.is(outcomes.size, 2, "some had it, and some had gone");
   });
 
+  test("an element that is popped at once is delivered although its node is stopping", () => {
+    const world = ready();
+    const node = world.follower(0);
+    const answer = new Answer();
+    world.answered(world.leader(0).write(0, command("rpush", KEY, "a")));
+    node.core.locks.requests.ask(
+      new LockClient(node).session,
+      { group: 0, operation: pop },
+      answer,
+    );
+    node.core.locks.stop(() => undefined);
+    world.pass(200);
+    assert.equal([answer.replies, list(world)], [[[KEY, ["a"]]], "[]"]);
+  });
+
   test("an undelivered element of a disconnected waiter goes to the next waiter", () => {
     const world = ready();
     const outcomes = new Set<boolean>();
