@@ -42,8 +42,8 @@ export class LeaderCheck {
     this.#waitingSinceMs ??= nowMs;
     this.#open += 1;
     gather<Group, boolean>(
-      // No other node could serve a group that is down everywhere.
-      groups.filter(({ id }) => !failed.has(id)),
+      // No other node could serve a group that is down everywhere. No client waits for a new group's first election.
+      groups.filter(({ id, summary }) => !failed.has(id) && (id === 0 || summary.slots.size > 0)),
       (group, done) => group.read(READ_VERSION, { resolve: (reply) => done(!isError(reply)) }),
       (results) => {
         this.#open -= 1;
