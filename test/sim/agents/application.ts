@@ -1,6 +1,7 @@
 /** Runs one simulated application: it connects to its agent, repeats a workload, and reconnects if it must. */
 import type { Agent } from "../../../src/agent/agent.ts";
 import type { Prng } from "../../../src/base/prng.ts";
+import { READ_LOST } from "../../../src/group/error-replies.ts";
 import { MOVED, OVERTAKEN } from "../../../src/machine/error-replies.ts";
 import { isErrorReply } from "../../../src/resp/reply-parser.ts";
 import type { EventQueue } from "../event-queue.ts";
@@ -158,9 +159,9 @@ export class Application implements ConnectionOwner {
     const verb = command?.[0];
     if (result === undefined || !isErrorReply(result)) return;
     this.world.tally.add("agent errors");
-    // A pipeline gets these errors instead of being reordered by a resend or a slot move.
-    const isOrderKept =
-      result.text === MOVED.text || (result.text === OVERTAKEN.text && verb === "GET");
+    // A pipeline gets these errors instead of being reordered by a resend, an election or a slot move.
+    const isLateRead = verb === "GET" && [OVERTAKEN.text, READ_LOST.text].includes(result.text);
+    const isOrderKept = isLateRead || result.text === MOVED.text;
     if (!isOrderKept || later.length === 0)
       this.world.disturbed(`${this.name} got ${result.text} for ${verb}`);
   }
