@@ -43,6 +43,8 @@ interface Candidate {
 
 const EMPTY_LOOP = scriptProgram("empty loop", "while true do end");
 const STALL_MS = 3_000;
+/** The largest set-up creates 240,000 holders. */
+const SET_UP_MS = 30_000;
 const SLOWEST_SHOWN = 25;
 /** A program this much slower than the empty loop is printed as soon as it is found. */
 const NOTEWORTHY_RATIO = 2.5;
@@ -55,16 +57,23 @@ function threadMs(): number {
   return Number(readFileSync("/proc/thread-self/schedstat", "latin1").split(" ")[0]) / 1e6;
 }
 
-/** Interrupts work that stalls. The timer measures elapsed time, so the work is repeated if it only waited for a CPU. */
-function runOrStall(work: () => Result): Result {
+/**
+ * Interrupts a program that stalls. It first reads the clock when its set-up has ended. The timer measures elapsed time,
+ * so the program is repeated if it only waited for a CPU.
+ */
+function runOrStall(run: (clock: () => number) => Result): Result {
   for (let timeout = 2 * STALL_MS; ; timeout *= 2) {
-    const startMs = threadMs();
+    let deadlineMs = threadMs() + SET_UP_MS;
+    const work = (): Result =>
+      run(() => {
+        deadlineMs = threadMs() + STALL_MS;
+        return threadMs();
+      });
     try {
       return runInNewContext("work()", { work }, { timeout }) as Result;
     } catch (thrown) {
       if ((thrown as { code?: string }).code !== "ERR_SCRIPT_EXECUTION_TIMEOUT") throw thrown;
-      if (threadMs() - startMs > STALL_MS)
-        throw new Error(`no reply after ${STALL_MS} ms of CPU time`);
+      if (threadMs() > deadlineMs) throw new Error(`no reply after ${STALL_MS} ms of CPU time`);
     }
   }
 }
@@ -77,7 +86,7 @@ export async function search(
   let engine: ScriptEngine = await newEngine();
   const others = nodes.map((binary) => new OtherNode(binary));
   const run = (program: Program): Result =>
-    runOrStall(() => runProgram(engine, program, level, threadMs));
+    runOrStall((clock) => runProgram(engine, program, level, clock));
   const medianMs = (program: Program): number =>
     [0, 1, 2].map(() => run(program).cpuMs).sort((a, b) => a - b)[1] ?? 0;
   let candidates = (await programMakers())
