@@ -91,7 +91,7 @@ const NODE_OPTIONS = [
 /** How long `paxlock agent --ready` waits. */
 export const AGENT_READY_WAIT_MS = { default: 3_000, max: 3_600_000 } as const;
 
-/** How long a stopping agent waits for outstanding replies. It covers a failover, but not a wait for a lock. */
+/** How long a stopping agent waits for outstanding replies. It covers a failover. */
 export const AGENT_STOP_MS = 10_000;
 
 export const AGENT_COMMAND = {

@@ -48,12 +48,7 @@ suite(
           const [client, direct] = [await RespClient.connect({ port }), await node.client()];
           assert.match(JSON.stringify(await client.call("GET", "a")), "NOAUTH");
           for (const each of [client, direct]) await each.call("AUTH", "secret");
-          await client.send(encodeCommand(["BLPOP", "list", 0]));
-          await until("the client waits", async () =>
-            /blocked_clients:1\r\n[^]*connected_agents:1\r\nagent_clients:1\r/.test(
-              String(await direct.call("INFO", "clients")),
-            ),
-          );
+          assert.match(String(await direct.call("INFO", "clients")), "connected_agents:1");
           const status = await runPaxlock([
             "status",
             "--port",
@@ -63,11 +58,12 @@ suite(
           ]);
           assert.match(status.stdout, "agents on node 1: 1 (connections: 1, resumed so far: 0)");
 
+          await node.freeze();
+          await client.send(encodeCommand(["INCR", "count"]));
           agent.signal("SIGTERM");
-          await logs(agent, "stopping");
-          await direct.call("RPUSH", "list", "late");
+          await logs(agent, "stopping").finally(() => node.signal("SIGCONT"));
 
-          assert.equal(await client.reply(), ["list", "late"]);
+          assert.is(await client.reply(), 1);
           assert.is((await agent.waitForExit(30_000)).code, 0);
           client.close();
         });
