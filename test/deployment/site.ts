@@ -50,7 +50,7 @@ for file in "$1"/*; do sed -E "${LOCALISE}" "$file" >"$root/home/$file"; done`,
 export MACHINE=$1 root=$SITE/machines/$1
 shift
 unset PAXLOCK_CONFIG
-[ ! -e "$root/etc/systemd/system/paxlock.service" ] && export PAXLOCK_PORT=$AGENT_PORT
+[ ! -d "$root/etc/paxlock-agent-billing" ] || export PAXLOCK_PORT=$AGENT_PORT
 cd "$root/home" && exec sh -ec "$(echo "$*" | sed -E "${LOCALISE}")"`,
   sudo: 'exec "$@"',
   useradd: 'touch "$root/etc/has-user"',
@@ -126,7 +126,7 @@ export class Site {
     const ports = Object.entries(INIT_PORTS).map(([name, port]) => `--${name}=${this.port(port)}`);
     const text = this.localise(script)
       .replace(/^paxlock init \d.*/m, `$& ${ports.join(" ")}`)
-      .replace(/^paxlock app create .*/m, `$& --agent-port=${this.agentPort}`);
+      .replace(/^paxlock app create \w+/m, `$& --agent-port=${this.agentPort}`);
     const exports = this.#exports;
     this.#exports += (script.match(/^export .*\n/gm) ?? []).join("");
     const shell = new ManagedProcess({
@@ -147,7 +147,8 @@ export class Site {
         },
       );
     } finally {
-      await shell.end("SIGKILL");
+      // After a failure, this also kills the programs that the shell has started.
+      await shell.waitForExit(0).catch(() => null);
     }
     return shell;
   }
@@ -172,9 +173,10 @@ export class Site {
     };
     const service = spawn(present(/^ExecStart=(.*)/m.exec(text)?.[1], "a service has a command"));
     this.#services.set(`${host} ${unit}`, service);
-    if (text.includes("Type=oneshot"))
-      assert.is((await service.waitForExit(60_000)).code, 0, service.describe());
-    else await service.until(() => service.stdout.includes('"msg":"ready"'));
+    const post = /^ExecStartPost=-?(.*)/m.exec(text)?.[1];
+    const last = text.includes("Type=oneshot") ? service : post === undefined ? null : spawn(post);
+    if (last === null) await service.until(() => service.stdout.includes('"msg":"ready"'));
+    else assert.is((await last.waitForExit(60_000)).code, 0, last.describe());
   }
 
   async stop(host: string, unit = "paxlock.service"): Promise<void> {
