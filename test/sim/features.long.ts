@@ -19,6 +19,15 @@ suite(
       for (const kind of ["rolled back", "over rate"] as const) assert.ok(tally.of(kind) > 0, kind);
     });
 
+    test("resent commands run at most once, under faults, moves and the loss of a group", () => {
+      const given = { resends: true, short: true, moves: true, ticks: 1_000, clients: 2 };
+      const { tally } = passed("resends", { ...given, faults: FAULT_KINDS, receiptKeptMs: 100 });
+      tally.merge(passed("resends", { ...given, faults: [], recovery: "abandon" }).tally);
+      for (const kind of ["stored replies", "copies below a horizon", "moves"] as const) {
+        assert.ok(tally.of(kind) > 0, kind);
+      }
+    });
+
     test("history sinks hold every event or a gap, under faults and moves", () => {
       const given = { history: true, faults: FAULT_KINDS, moves: true, short: true };
       const { tally } = passed("history", { ...given, ticks: 1_500, clients: 1, lockClients: 3 });
