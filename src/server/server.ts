@@ -167,7 +167,7 @@ export class Server {
       tlsError: (error) => this.tlsError(error),
       needsPassword: () => needsLogin({ authenticated: false }, this.#directory),
       dispatch: (args, connection) => {
-        if (connection.stream !== null) connection.stream.dispatch(args, connection);
+        if (connection.stream !== null) connection.stream.dispatch(args);
         else if (connection.session.commandsProcessed > 0 || !this.#opensLink(args, connection))
           this.#run(args, connection);
       },

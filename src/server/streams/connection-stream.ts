@@ -1,7 +1,6 @@
 /** What a `Connection` tells its stream, if it comes through an agent. */
 import type { CommandName } from "../../base/command-name.ts";
 import type { Reply } from "../../base/reply.ts";
-import type { Connection } from "../connection.ts";
 import type { Message } from "../subscriber.ts";
 
 export interface StreamCommand {
@@ -18,7 +17,7 @@ export interface ConnectionStream {
   /** The command that was decoded last. */
   readonly current: StreamCommand;
   /** Receives each command instead of the server. */
-  dispatch(args: readonly string[], connection: Connection): void;
+  dispatch(args: readonly string[]): void;
   /** Corrects a reply to the current command that does not come from a group [S3]. */
   immediate(reply: Reply): Reply;
   /** Called when the complete reply to a command has been added to the output, before that is flushed. */

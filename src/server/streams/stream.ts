@@ -3,6 +3,7 @@
  * class names its commands, and tells the agent how to resume it. `agent/README.md` has the invariants.
  */
 import type { CloseReason, DataFrame, Login, NodeFrame, OpenFrame } from "../../agent/frames.ts";
+import { present } from "../../base/assert.ts";
 import type { CommandName } from "../../base/command-name.ts";
 import type { WallMillis } from "../../base/ids.ts";
 import type { Scheduler } from "../../base/ports.ts";
@@ -176,11 +177,12 @@ export class Stream implements ConnectionStream {
     return this.socket.receive(bytes);
   }
 
-  dispatch(args: readonly string[], connection: Connection): void {
+  dispatch(args: readonly string[]): void {
+    const connection = present(this.#connection, "only a started stream has input");
     const { session } = connection;
     const offset = this.#base + session.inputBytes - connection.input.unparsedBytes;
     if (this.#restoring !== null && offset > this.#opened.restart)
-      return connection.holdBack(() => this.dispatch(args, connection));
+      return connection.holdBack(() => this.dispatch(args));
     const command = lookup(args);
     const isQueuing = session.transaction !== null && command !== null && isQueued(command.spec);
     const kind = isQueuing ? "plain" : kindOf(command);
