@@ -5,6 +5,7 @@ import * as assert from "uvu/assert";
 import type { AgentFrame, OpenFrame } from "../../src/agent/frames.ts";
 import { DATA_BYTES_MAX, LINK_REQUEST, writeFrame } from "../../src/agent/frames.ts";
 import { ByteWriter } from "../../src/base/bytes.ts";
+import { untilQueued } from "../support/lock-queue.ts";
 import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlock } from "../support/paxlock-process.ts";
@@ -355,6 +356,20 @@ suite("streams", (test) => {
 });
 
 suite("streams on one node", (test) => {
+  test("with --nx-wait, a stream's SET NX keeps its place in the queue and does not block", () =>
+    withPaxlock({ args: ["--nx-wait", "10000"] }, (node) =>
+      withTestAgent({ ports: [node.port] }, async (agent) => {
+        const [direct, client] = [await node.client(), await agent.client()];
+        await direct.call("SET", "k", "first", "NX", "PX", 600_000);
+        const attempt = client.call("SET", "k", "second", "NX", "PX", 600_000);
+        await untilQueued(direct, "k", 1);
+        await direct.call("DEL", "k");
+
+        // A blocked attempt would have been granted.
+        assert.is(await attempt, null);
+      }),
+    ));
+
   test("streams count against maxclients, and show the client's own port", () =>
     withPaxlock({ args: ["--maxclients", "4"] }, (node) =>
       withTestAgent({ ports: [node.port] }, async (agent) => {
