@@ -161,7 +161,14 @@ export class AgentRun implements AppWorld {
     this.#pauseMsMax = PAUSE_MS_MAX[needsElection ? "election" : "usual"];
     const forMs = this.#random.pick([150, 400, 1_000, 2_500, 7_000]);
     this.#inject(fault, victim, forMs);
-    this.#pass(forMs + 1_000);
+    for (let ms = 0; ms < forMs + 1_000; ms += STEP_MS) {
+      this.#pass(STEP_MS);
+      // A leader may hand over to the victim before it notices the fault, which also needs an election.
+      const others = this.#cluster.nodes.filter((node) => node !== victim);
+      const groups = others.flatMap(({ core }) => core?.groups ?? []);
+      if (SILENT_FAULTS.has(fault) && groups.some(({ summary }) => summary.leader === 0))
+        this.#pauseMsMax = PAUSE_MS_MAX.election;
+    }
   }
 
   #restartAll(): void {
