@@ -38,6 +38,13 @@ interface Ports {
   readonly detectPause: () => void;
 }
 
+/** A series of delayed commands of one connection, each of which arrived before the previous one started. */
+interface Backlog {
+  readonly sinceMs: Millis;
+  /** The bytes that the connection had received when the latest command started. Null while that command is delayed. */
+  receivedBytes: number | null;
+}
+
 export class TenantTraffic implements TenantMeter {
   peers: Peers = { reports: () => [], tell: () => undefined };
   /** Null until the node serves. */
@@ -51,8 +58,7 @@ export class TenantTraffic implements TenantMeter {
   readonly #measured = new MeasuredWork();
   readonly #commands: CommandQueue;
   readonly #deliveries: DeliveryQueue;
-  /** The connections with a delayed command, and since when. */
-  readonly #delayedSinceMs = new WeakMap<Connection, Millis>();
+  readonly #backlogs = new WeakMap<Connection, Backlog>();
   #readAtMs = -Infinity;
   #readText = "";
   #isTelling = false;
@@ -98,10 +104,12 @@ export class TenantTraffic implements TenantMeter {
     return this.#delayer(command, connection, { delayMs, refusal });
   }
 
-  /** Returns how long the connection's current command has been delayed, or null if it is not delayed. */
+  /** Returns how long the connection's pipeline has been delayed, or null if its current command is not delayed. */
   waitedMs(connection: Connection): Millis | null {
-    const sinceMs = this.#delayedSinceMs.get(connection);
-    return sinceMs === undefined ? null : this.#ports.clock.monotonicMs() - sinceMs;
+    const backlog = this.#backlogs.get(connection);
+    return backlog?.receivedBytes === null
+      ? this.#ports.clock.monotonicMs() - backlog.sinceMs
+      : null;
   }
 
   /** Writes a connection's output. One message can cause thousands of writes, so those of subscribers take turns. */
@@ -178,8 +186,12 @@ export class TenantTraffic implements TenantMeter {
 
   #delay(command: Command, connection: Connection, delayMs: Millis): void {
     const { clock, scheduler, detectPause } = this.#ports;
-    const { input, lifecycle } = connection;
-    this.#delayedSinceMs.set(connection, clock.monotonicMs());
+    const { input, lifecycle, session } = connection;
+    const last = this.#backlogs.get(connection);
+    const isBehind = session.inputBytes - input.unparsedBytes <= (last?.receivedBytes ?? 0);
+    const sinceMs = isBehind && last !== undefined ? last.sinceMs : clock.monotonicMs();
+    const backlog: Backlog = { sinceMs, receivedBytes: null };
+    this.#backlogs.set(connection, backlog);
     const enqueue = (): void =>
       this.#commands.wait(command, {
         isGone: () => lifecycle.isClosed || lifecycle.isEnding,
@@ -188,7 +200,7 @@ export class TenantTraffic implements TenantMeter {
           return !input.isReadFirst;
         },
         start: (started) => {
-          this.#delayedSinceMs.delete(connection);
+          backlog.receivedBytes = session.inputBytes;
           connection.started = started;
           input.release();
         },
