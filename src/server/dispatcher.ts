@@ -37,7 +37,7 @@ import type { Router } from "../router/router.ts";
 import type { Routes } from "../router/routes.ts";
 import { NO_GROUP } from "../router/routes.ts";
 import { audited, describeAction } from "./audit.ts";
-import { recheckBlockedCommand } from "./blocked-permissions.ts";
+import { currentDenial, recheckBlockedCommand } from "./blocked-permissions.ts";
 import { kindsToPrepare } from "./subscribing-commands.ts";
 import { CatchUp } from "./catch-up.ts";
 import type { ClientNodes } from "./client-nodes.ts";
@@ -197,13 +197,21 @@ export class Dispatcher {
     else this.#execute(plan, args, connection);
   }
 
-  /** Returns a function that starts the connection's current command later. */
+  /** Returns a function that starts the connection's current command later, if its user may still send it. */
   #starter(plan: Plan, args: readonly string[], connection: Connection): () => void {
-    const { tracked } = connection;
+    const { tracked, session } = connection;
+    const { access } = session;
     return () => {
+      const hasChanged = session.access !== access;
+      // A command that is only a reply has had its effect. EXEC checks its commands when it starts.
+      const isChecked = hasChanged && plan.kind !== "reply" && session.lastCommand !== "exec";
+      const denial = isChecked ? currentDenial(args, session, this.#port) : null;
       connection.tracked = tracked;
-      this.#start(plan, args, connection);
+      if (denial === null) this.#start(plan, args, connection);
+      else connection.reply(denial, args);
       connection.tracked = null;
+      // A wait for a ticket also needs the permission for the ticket's key.
+      if (hasChanged) connection.onAccessChanged?.();
     };
   }
 

@@ -125,4 +125,20 @@ suite("server/delayed-commands", (test) => {
     await stage.wait(2_000);
     assert.is(stage.started, 3 * RATE);
   });
+
+  for (const isAllowed of [false, true]) {
+    test(`a delayed command ${isAllowed ? "runs" : "gets NOPERM"} after its user has lost ${isAllowed ? "another" : "its"} key`, async () => {
+      const stage = new Stage();
+      await stage.sendScripts(RATE + 1);
+      assert.is(stage.started, RATE);
+      const object = isAllowed ? "other" : "lock";
+      stage.connection.session.access = {
+        text: "",
+        denial: (_, args) => (args.includes(object) ? { reason: "key", object } : null),
+      };
+      await stage.wait(100);
+      assert.is(stage.started, isAllowed ? RATE + 1 : RATE);
+      assert.match(stage.client.output, isAllowed ? /:1\r\n$/ : /-NOPERM .*\r\n$/);
+    });
+  }
 });
