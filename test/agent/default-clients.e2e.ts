@@ -1,0 +1,23 @@
+/** The Node.js libraries behind `paxlock agent`, with each fault in each role. `all-default-clients.e2e.ts` has all combinations. */
+// runner: timed (nodes under load must reply within the libraries' timeouts)
+import { FAULTS, ROLES } from "../recipes/node-faults.ts";
+import { suite } from "../support/suite.ts";
+import { nodeDefaults, surviveBehindAgent } from "./default-clients.ts";
+
+suite(
+  "agent/default-clients",
+  (test) => {
+    test("Node.js libraries with default settings notice no failure of their agent's node", async () => {
+      const scenes = ROLES.flatMap((role, row) =>
+        FAULTS.map((fault, column) => ({
+          ...{ fault, role },
+          movesSlots: (row + column) % 2 === 1,
+          // A repeated request is most likely after a kill, and the counters at full speed would find it.
+          hasLimits: fault !== "killed",
+        })),
+      );
+      await surviveBehindAgent(nodeDefaults, scenes);
+    });
+  },
+  { timeoutMs: 300_000, needs: "openssl" },
+);
