@@ -15,6 +15,7 @@ import {
   type Login,
 } from "../cluster/scaling.ts";
 import { scaleOutAndSplit } from "../cluster/split/splitting.ts";
+import { withAgent } from "../support/agent-process.ts";
 import { ManagedProcess, type SpawnOptions } from "../support/managed-process.ts";
 import { addManualTenant, MANUAL_LIMITS, withTenantPort } from "../support/manual-tenant.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
@@ -100,7 +101,14 @@ export function language({ name, needs, install, runs }: Language): void {
           const passed = await runLibrary(run, cache);
           writeResult({ ...row, passed });
         });
-        if (mode !== "one address" || !run.what.includes("walk")) continue;
+        if (mode !== "one address") continue;
+        if (run.nodes !== 0 && run.scales === undefined) {
+          test(`${library} ${version}, through an agent: ${row.what}`, async () => {
+            await withLibraries();
+            await runLibrary(run, cache, true);
+          });
+        }
+        if (!run.what.includes("walk")) continue;
         test(`${library} ${version}, as the manual's tenant: ${row.what}`, async () => {
           await withLibraries();
           await runAsTenant(run, cache);
@@ -134,7 +142,7 @@ function titleOf({ what, leadersDie = false, nodes = 3, down = 0 }: LibraryRun):
   return `${what}${nodes === 5 ? ", five endpoints" : ""}${dead}${leadersDie ? ", while leaders are killed" : ""}`;
 }
 
-async function runLibrary(run: LibraryRun, cache: string): Promise<number> {
+async function runLibrary(run: LibraryRun, cache: string, hasAgent = false): Promise<number> {
   const { nodes = 3, down = 0 } = run;
   if (nodes === 0) {
     return withTemporaryDirectory(async (scratch) =>
@@ -156,20 +164,27 @@ async function runLibrary(run: LibraryRun, cache: string): Promise<number> {
         async () => isServedByFirst(cluster, nodes - down),
         LIMIT_MS,
       );
-    const guarded = `${scratch}/guard`;
-    await mkdir(guarded);
-    const program = new ManagedProcess(run.command({ cache, ports, scratch: guarded }));
-    await run.prelude?.(cluster, program).catch(async (thrown: unknown) => {
-      await program.end("SIGKILL");
-      throw thrown;
-    });
-    const killing = run.leadersDie === true ? killLeaders(cluster, program) : null;
-    await program.waitForExit(LIMIT_MS);
-    const killed = await killing;
-    const passed = await passedOf(run, program);
-    if (killed !== null) assert.ok(killed > 0, "it ended before a leader was killed");
-    return passed;
+    const place = { cache, ports, scratch: `${scratch}/guard` };
+    await mkdir(place.scratch);
+    if (!hasAgent) return runProgram(run, cluster, place);
+    return withAgent({ nodes: ports }, async ({ port }) =>
+      runProgram(run, cluster, { ...place, ports: ports.map(() => port) }),
+    );
   });
+}
+
+async function runProgram(run: LibraryRun, cluster: PaxlockCluster, place: Place): Promise<number> {
+  const program = new ManagedProcess(run.command(place));
+  await run.prelude?.(cluster, program).catch(async (thrown: unknown) => {
+    await program.end("SIGKILL");
+    throw thrown;
+  });
+  const killing = run.leadersDie === true ? killLeaders(cluster, program) : null;
+  await program.waitForExit(LIMIT_MS);
+  const killed = await killing;
+  const passed = await passedOf(run, program);
+  if (killed !== null) assert.ok(killed > 0, "it ended before a leader was killed");
+  return passed;
 }
 
 async function runAsTenant(run: LibraryRun, cache: string): Promise<void> {

@@ -3,11 +3,11 @@ import * as assert from "uvu/assert";
 import { Prng } from "../../src/base/prng.ts";
 import { hashExpirySpecs } from "../../src/commands/data/hash-expiry.ts";
 import { HASH_FIELDS, HASH_KEYS, randomFieldCommand } from "../machine/field-commands.ts";
-import { withPaxlock } from "../support/paxlock-process.ts";
 import { withRedisServer } from "../support/redis-server.ts";
 import { RespClient } from "../support/resp-client.ts";
 import type { RespValue } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
+import { withPaxlockPort } from "./both-servers.ts";
 
 const COMMANDS = Number(process.env["HASH_COMMANDS"] ?? 3_000);
 const NAMES = hashExpirySpecs.map(({ name }) => name);
@@ -36,7 +36,7 @@ async function compare(scene: Scene): Promise<void> {
     }
   };
   const theirs = await withRedisServer({ program: "redis-server-8" }, run);
-  const ours = await withPaxlock({ args: ["--groups", "1"] }, run);
+  const ours = await withPaxlockPort(["--groups", "1"], async (port) => run({ port }));
   for (const [index, result] of theirs.entries()) {
     assert.equal(
       ours[index],
