@@ -11,6 +11,7 @@ import { fileURLToPath } from "node:url";
 import { inspect } from "node:util";
 import { VERSION } from "../src/config/version.ts";
 import { missingPrograms, type Program } from "../test/support/programs.ts";
+import { measureAgent } from "./agent/agent.ts";
 import { measureBackup } from "./backup.ts";
 import { costTable, measureCost } from "./cost/cost.ts";
 import { measureDeployments } from "./deployments/deployments.ts";
@@ -107,6 +108,7 @@ async function run(options: BenchOptions): Promise<void> {
     redis: null,
     memory: null,
     cost: null,
+    agent: null,
     moves: null,
     backup: null,
     scale: null,
@@ -157,6 +159,10 @@ async function runSection(
     case "cost":
       report.cost = await measureCost({ ...options, directory, progress });
       console.log(`## Cost per lock/unlock pair\n\n${costTable(report.cost)}\n`);
+      break;
+    case "agent":
+      report.agent = await measureAgent({ ...options, directory, progress });
+      console.log(`## The agent\n\n${loadTable(report.agent)}\n`);
       break;
     case "moves":
       report.moves = await measureMoves({ directory, rounds, short, progress });

@@ -1,5 +1,6 @@
 /** The command line of `npm run bench`. */
 import { parseArgs } from "node:util";
+import { AGENT_PARTS, type AgentPart } from "./agent/parts.ts";
 import { CHOICES, PLAN_OPTIONS, planError, readPlan, type Plan } from "./deployments/plan.ts";
 import { CASES, selectionError, type Selection } from "./fairness/cases.ts";
 import { SCENES } from "./faults/scenes.ts";
@@ -11,6 +12,7 @@ export const SECTIONS = ["redis", "memory", "micro"] as const;
 /** Sections that run only when they are named. */
 const NAMED_SECTIONS = [
   "cost",
+  "agent",
   "moves",
   "backup",
   "scale",
@@ -43,6 +45,8 @@ export interface BenchOptions {
   readonly svg: string | null;
   /** The parts of the `peers` suite to run. */
   readonly parts: readonly Part[];
+  /** The parts of the `agent` suite to run. Absent for all. */
+  readonly agentParts?: readonly AgentPart[];
   /** The cases of the `fairness` suite to run. Absent unless that suite is named. */
   readonly cases?: Selection;
   /** The cases of the `deployments` suite to run. Absent unless that suite is named. */
@@ -63,13 +67,14 @@ export interface BenchOptions {
 const ROUNDS_MIN = 3;
 const ROUNDS_MAX = 99;
 
-export const USAGE = `npm run bench -- [redis|memory|micro|cost|moves|backup|scale|growth|peak|tenants|fairness|peers|deployments|faults|soak|profile|queries|history] [options]
+export const USAGE = `npm run bench -- [redis|memory|micro|cost|agent|moves|backup|scale|growth|peak|tenants|fairness|peers|deployments|faults|soak|profile|queries|history] [options]
 
   redis          Paxlock compared with redis-server --appendonly yes --appendfsync always
   memory         memory for each held lock, time of a restart with all of them
   micro          parts alone: bench/micro/*.ts
   cost [commit]  function calls, allocations, system calls and CPU time per lock/unlock pair,
                  compared with a commit (default: the last release); about 5 minutes
+  agent          the pauses and costs of paxlock agent; about 4 minutes
   moves          what 2,000 workers notice while half of all hash slots move, and back
   backup         backup and restore of a million locks, and the latency that a backup adds
   scale          throughput of six and nine nodes relative to three; about 9 minutes
@@ -103,7 +108,8 @@ export const USAGE = `npm run bench -- [redis|memory|micro|cost|moves|backup|sca
   --json <file>  writes all figures there as well
   --svg <file>   draws the chart of peers or growth there
   --part <name>  runs only this part of peers; may be repeated (default: all but locks):
-                 ${PARTS.join(", ")}
+                 ${PARTS.join(", ")};
+                 or of agent: ${AGENT_PARTS.join(", ")}
   --fault <name> runs only this fault, such as leader-fsync-1s; may be repeated
   --workload <name>
                  runs only this workload of tenants, such as "large values"; may be repeated
@@ -174,10 +180,13 @@ export function parseOptions(args: readonly string[]): ParsedOptions {
     return { kind: "wrong", message: "--svg needs either peers or growth" };
   }
   const named = values.part;
-  if (named !== undefined && !sections.includes("peers")) {
-    return { kind: "wrong", message: "--part selects a part of the peers benchmark" };
+  const isAgent = sections.includes("agent");
+  if (named !== undefined && sections.includes("peers") === isAgent) {
+    return { kind: "wrong", message: "--part needs either peers or agent" };
   }
-  const unknown = named?.find((name) => !PARTS.some((part) => part === name));
+  const unknown = named?.find(
+    (name) => !(isAgent ? AGENT_PARTS : PARTS).some((part) => part === name),
+  );
   if (unknown !== undefined) return { kind: "wrong", message: `unknown part "${unknown}"` };
   const faults = values.fault;
   const scenes = SCENES.map(({ name }) => name);
@@ -212,6 +221,8 @@ export function parseOptions(args: readonly string[]): ParsedOptions {
       json: values.json ?? null,
       svg: values.svg ?? null,
       parts: named === undefined ? DEFAULT_PARTS : PARTS.filter((part) => named.includes(part)),
+      ...(isAgent &&
+        named !== undefined && { agentParts: AGENT_PARTS.filter((part) => named.includes(part)) }),
       ...(sections.includes("fairness") && { cases }),
       ...(sections.includes("deployments") && { plan: readPlan(values) }),
       ...(faults !== undefined && { faults }),

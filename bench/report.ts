@@ -5,7 +5,7 @@
 import type { Summary } from "./statistics.ts";
 
 /** The unit of a result, which determines its format. */
-export type Unit = "per second" | "µs" | "ms" | "s" | "bytes" | "MB" | "%" | "times";
+export type Unit = "per second" | "µs" | "ms" | "s" | "bytes" | "MB" | "%" | "times" | "count";
 
 /** A limit that a ratio or a value should meet. */
 export interface Target {
@@ -156,13 +156,15 @@ export function show(value: number, unit: Unit): string {
       return `${value.toFixed(1)} MB`;
     case "%":
       return `${value.toFixed(2)} %`;
+    case "count":
+      return thousands(value);
     case "times":
       return `${value.toFixed(2)} times`;
   }
 }
 
 function spread({ median, min, max }: Summary, unit: Unit): string {
-  const bare = (value: number): string => show(value, unit).replace(/[^\d.,].*$/, "");
+  const bare = (value: number): string => show(value, unit).replace(/[^\d.,-].*$/, "");
   return `${show(median, unit)} (${bare(min)}–${bare(max)})`;
 }
 

@@ -25,6 +25,7 @@ export interface Report {
   redis: readonly ComparisonRow[] | null;
   memory: readonly FigureRow[] | null;
   cost: readonly CostRow[] | null;
+  agent: readonly LoadRow[] | null;
   moves: readonly LoadRow[] | null;
   backup: readonly LoadRow[] | null;
   scale: readonly ScaleRow[] | null;

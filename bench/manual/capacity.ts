@@ -15,7 +15,7 @@ const label = ({ name }: Row): string => name.replace(/^- /, "");
 
 function result({ name, value, unit }: Row): string {
   const amount = rounded(typeof value === "number" ? value : value.median);
-  return name.endsWith("failed requests") ? amount : `${amount} ${unit}`;
+  return unit === "count" || name.endsWith("failed requests") ? amount : `${amount} ${unit}`;
 }
 
 function listed(rows: readonly Row[] | null, names: RegExp): Table {
@@ -38,6 +38,7 @@ export const CAPACITY: Tables<Report> = {
   "follower-writes": ({ followerWrites }) => followersTable(followerWrites ?? []),
   "idle-traffic": ({ traffic }) => trafficTable(traffic ?? [], "idle"),
   "pair-traffic": ({ traffic }) => trafficTable(traffic ?? [], "pairs"),
+  agent: ({ agent }) => listed(agent, /^(?!.*additional)/),
   memory: ({ memory }) => listed(memory, /empty node|each held lock|first reply/),
   growth: ({ peers }) => ({
     head: ["change", "CPU time per pair"],

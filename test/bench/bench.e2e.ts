@@ -168,6 +168,17 @@ suite(
       });
     });
 
+    test("the agent suite has a result for each of its parts", async () => {
+      await withTemporaryDirectory(async (directory) => {
+        const found = rows(await output(["agent", "--short", "--dir", directory])).slice(1);
+
+        for (const [name, value = ""] of found) assert.match(value, /^-?\d/, name);
+        for (const word of ["pause", "saturated", "after a kill", "CPU time", "latency"])
+          assert.match(found.join(), word);
+        assert.equal(readdirSync(directory), []);
+      });
+    });
+
     test("the moves suite moves slots under load without a failed request", async () => {
       await withTemporaryDirectory(async (directory) => {
         const found = rows(await output(["moves", "--short", "--dir", directory])).slice(1);

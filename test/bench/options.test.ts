@@ -54,6 +54,13 @@ suite("benchmark options", (test) => {
     assert.equal(plain.kind === "run" && plain.options.sections, ["cost", "memory"]);
   });
 
+  test("--part selects parts of the agent suite", () => {
+    const parsed = parseOptions(["agent", "--part", "cpu"]);
+    assert.equal(parsed.kind === "run" ? parsed.options.agentParts : null, ["cpu"]);
+    assert.is(message("agent", "--part", "locks"), 'unknown part "locks"');
+    assert.match(message("agent", "peers", "--part", "cpu"), /either/);
+  });
+
   test("--part selects parts of the peers suite", () => {
     const parsed = parseOptions(["peers", "--part", "locks", "--part", "failover"]);
     assert.equal(parsed.kind === "run" ? parsed.options.parts : null, ["failover", "locks"]);

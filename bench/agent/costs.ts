@@ -1,0 +1,116 @@
+/** Compares connections through agents with direct ones, without faults. */
+import { withAgent, withAgents } from "../../test/support/agent-process.ts";
+import { textOf } from "../../test/support/moves.ts";
+import { withPaxlockCluster } from "../../test/support/paxlock-cluster.ts";
+import { RespClient } from "../../test/support/resp-client.ts";
+import { residentBytes, usageOf } from "../peers/usage.ts";
+import { median } from "../statistics.ts";
+import { runPairs } from "./pairs.ts";
+import type { AgentRun } from "./results.ts";
+
+const CONNECTIONS = 100;
+const SATURATING_PIPELINE = 200;
+const MEGABYTE = 1024 * 1024;
+const MEMORY_MB_MAX = 70;
+
+/** Runs both measurements, and starts with the other one in each round. */
+async function inTurn<T>(
+  round: number,
+  direct: () => Promise<T>,
+  throughAgent: () => Promise<T>,
+): Promise<[direct: T, throughAgent: T]> {
+  if (round % 2 === 0) return [await direct(), await throughAgent()];
+  const second = await throughAgent();
+  return [await direct(), second];
+}
+
+export async function measureSaturation(run: AgentRun): Promise<void> {
+  const { directory: parent, rounds, short, record } = run;
+  await withPaxlockCluster({ parent }, async (cluster) => {
+    const nodes = cluster.ids.map((id) => cluster.clientPort(id));
+    const forMs = short ? 0 : 4_000;
+    const pipeline = short ? 10 : SATURATING_PIPELINE;
+    const saturate = (ports: readonly number[]) => async () =>
+      (await runPairs({ ports, connections: CONNECTIONS, pipeline, forMs })).failed;
+    await saturate(nodes)();
+    await withAgents([{ nodes }, { nodes }, { nodes }], async (agents) => {
+      const moves = (): number => agents.flatMap((agent) => agent.moves).length;
+      const ports = agents.map(({ port }) => port);
+      for (let round = 0; round < rounds; round += 1) {
+        const before = moves();
+        const [direct, failed] = await inTurn(round, saturate(nodes), saturate(ports));
+        record("saturated, direct: failed pairs", direct, "count");
+        record("saturated, three agents: failed pairs", failed, "count");
+        record("saturated, three agents: additional failed pairs", failed - direct, "count", 0);
+        record("saturated, three agents: moves", moves() - before, "count");
+      }
+    });
+  });
+}
+
+export async function measureCpu(run: AgentRun): Promise<void> {
+  const { directory: parent, rounds, short, record } = run;
+  await withPaxlockCluster({ parent }, async (cluster) => {
+    const pids = cluster.ids.map((id) => cluster.node(id).pid);
+    const leader = await cluster.leader();
+    const follower = (leader % cluster.ids.length) + 1;
+    for (const [role, id] of Object.entries({ leader, follower })) {
+      const nodePort = cluster.clientPort(id);
+      await withAgent({ nodes: [nodePort] }, async (agent) => {
+        const seconds = () => [pids, [agent.pid]].map((of) => usageOf(of, null).processorSeconds);
+        const microsPerPair = (port: number) => async () => {
+          const before = seconds();
+          const load = { ports: [port], connections: CONNECTIONS, pipeline: 1 };
+          const { pairs, failed } = await runPairs({ ...load, forMs: short ? 500 : 3_000 });
+          if (failed > 0) throw new Error(`${failed} pairs have failed`);
+          return seconds().map((after, index) => ((after - (before[index] ?? NaN)) * 1e6) / pairs);
+        };
+        // Round -1 is the warm-up.
+        for (let round = short ? 0 : -1; round < rounds; round += 1) {
+          const [[direct = NaN], [nodes = NaN, own = NaN]] = await inTurn(
+            round,
+            microsPerPair(nodePort),
+            microsPerPair(agent.port),
+          );
+          if (round < 0) continue;
+          record(`nodes' CPU time per pair, direct to the ${role}`, direct, "µs");
+          record(`nodes' CPU time, agent at the ${role} / direct`, nodes / direct, "times", 1);
+          record(`agent's CPU time per pair, at the ${role}`, own, "µs");
+          const megabytes = residentBytes([agent.pid]) / MEGABYTE;
+          record("agent's memory under full load", megabytes, "MB", MEMORY_MB_MAX);
+        }
+      });
+    }
+  });
+}
+
+export async function measureOverhead(run: AgentRun): Promise<void> {
+  const { directory: parent, rounds, short, record } = run;
+  const medianMs = (port: number) => async () => {
+    const client = await RespClient.connect({ port });
+    const timesMs: number[] = [];
+    while (timesMs.length < (short ? 20 : 1_000)) {
+      const startMs = performance.now();
+      const reply = await client.call("SET", "lock", "owner", "PX", 10_000);
+      timesMs.push(performance.now() - startMs);
+      if (reply !== "OK") throw new Error(textOf(reply));
+    }
+    client.close();
+    return median(timesMs);
+  };
+  await withPaxlockCluster({ parent }, async (cluster) => {
+    const nodes = cluster.ids.map((id) => cluster.clientPort(id));
+    for (let round = 0; round < rounds; round += 1) {
+      const startMs = performance.now();
+      await withAgent({ nodes }, async (agent) => {
+        record("agent's start until it is ready", performance.now() - startMs, "ms", 500);
+        await medianMs(agent.port)();
+        const node = agent.nodePort ?? NaN;
+        const [direct, slower] = await inTurn(round, medianMs(node), medianMs(agent.port));
+        record("agent's added median latency", slower - direct, "ms", 0.5);
+        const megabytes = residentBytes([agent.pid]) / MEGABYTE;
+        record("agent's memory with one connection", megabytes, "MB", MEMORY_MB_MAX);
+      });
+    }
+  });
+}

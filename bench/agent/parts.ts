@@ -1,0 +1,3 @@
+/** The parts of the `agent` suite. */
+export const AGENT_PARTS = ["pauses", "saturation", "resumption", "cpu", "overhead"] as const;
+export type AgentPart = (typeof AGENT_PARTS)[number];
