@@ -16,7 +16,7 @@ const ROUNDS: Readonly<Record<string, readonly Round[]>> = {
   Spring: [["reentrant", "reentrant"]],
 };
 /** One recipe for each connection that accepts arbitrary commands. */
-const COUNTING = /^(redlock5(-cluster)?|HAProxy#\d|redis-py|Redisson)$/;
+const COUNTING = /^(redlock5(-cluster)?|HAProxy#\d|node-redis|redis-py|Redisson)$/;
 /** Leaves CPU time for the nodes. The counters make sure that a request is always in flight. */
 const PAUSE_MS = 100;
 
