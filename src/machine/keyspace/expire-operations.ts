@@ -8,8 +8,7 @@ import type {
   TimeToLiveOperation,
 } from "../operation.ts";
 import { WRONG_TYPE } from "../error-replies.ts";
-import { hasSharedHolders, lockOf } from "../locks/lock-facts.ts";
-import type { Item } from "./item.ts";
+import { hasSharedHolders, lastDeadline, lockOf } from "../locks/lock-facts.ts";
 import type { Keyspace } from "./keyspace.ts";
 
 /**
@@ -118,18 +117,6 @@ export function timeToLive(keyspace: Keyspace, operation: TimeToLiveOperation): 
   const leftMs = remainingMs(keyspace, deadlineMs);
   const resultMs = operation.absolute ? keyspace.wallMs + leftMs : leftMs;
   return operation.unit === "ms" ? resultMs : Math.floor((resultMs + 500) / 1000);
-}
-
-/** Returns the key's deadline. For a shared lock this is the latest among its holders, or 0 if one has no lease. */
-export function lastDeadline(item: Item): Millis {
-  const sharedHolders = lockOf(item)?.sharedHolders ?? null;
-  if (sharedHolders === null) return item.deadlineMs;
-  let last = 0;
-  for (const { deadlineMs } of sharedHolders.values()) {
-    if (deadlineMs === 0) return 0;
-    last = Math.max(last, deadlineMs);
-  }
-  return last;
 }
 
 /** Returns the time until a deadline. It is 0 for a key that has expired but that no log entry has removed yet. */

@@ -11,10 +11,26 @@ import { NameMap, NameSet } from "../../base/name-map.ts";
 import type { ErrorReply } from "../../base/reply.ts";
 import { withLongestLease, withoutExpiry } from "../error-replies.ts";
 import { FEATURES } from "../feature-level.ts";
-import { hasSharedHolders } from "../locks/lock-facts.ts";
-import { lastDeadline } from "./expire-operations.ts";
+import { hasSharedHolders, lastDeadline } from "../locks/lock-facts.ts";
+import type { Database } from "./database.ts";
 import { Hash } from "./hash.ts";
-import type { Keyspace } from "./keyspace.ts";
+import type { Item } from "./item.ts";
+import type { UndoJournal } from "./undo-journal.ts";
+import type { ContentChange } from "./value-type.ts";
+import type { WriteLimits } from "./write-limits.ts";
+
+/** The part of the keyspace that the limit uses. */
+interface Host {
+  readonly level: number;
+  readonly nowMs: Millis;
+  readonly limits: WriteLimits;
+  readonly undo: { readonly journal: UndoJournal | null };
+  database(db: number): Database;
+  lookup(db: number, key: string): Item | null;
+  update(item: Item, value: string, deadlineMs: Millis): void;
+  changeContent(item: Item, change: ContentChange): void;
+  notifyKeyEvent(letter: "g" | "h", name: string, item: Item): void;
+}
 
 /** A key, or some fields of a hash. */
 interface Target {
@@ -32,12 +48,12 @@ interface Unchecked {
 }
 
 export class LeaseLimit {
-  readonly #keyspace: Keyspace;
+  readonly #keyspace: Host;
   readonly #unchecked = new NameMap<Unchecked>();
   /** The targets of the running script's or transaction's {@link checkExpiry} calls that exceeded the limit. */
   #longExpiries: Target[] = [];
 
-  constructor(keyspace: Keyspace) {
+  constructor(keyspace: Host) {
     this.#keyspace = keyspace;
   }
 

@@ -11,7 +11,7 @@ import {
 } from "../error-replies.ts";
 import { FEATURES } from "../feature-level.ts";
 import { isUnlockLatch } from "../locks/libraries/library-keys.ts";
-import { isNonString, lockOf } from "../locks/lock-facts.ts";
+import { isNonString, lastDeadline, lockOf } from "../locks/lock-facts.ts";
 import { isTenantDatabase } from "../namespace.ts";
 import type {
   KeyOperation,
@@ -20,7 +20,7 @@ import type {
   SetOperation,
   ValueCondition,
 } from "../operation.ts";
-import { isPast, lastDeadline, writeDeadline } from "./expire-operations.ts";
+import { isPast, writeDeadline } from "./expire-operations.ts";
 import { add, parseInteger } from "./integers.ts";
 import type { Item } from "./item.ts";
 import type { Keyspace } from "./keyspace.ts";

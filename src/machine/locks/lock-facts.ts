@@ -74,3 +74,15 @@ export function recordBytes({ key, revoke, lastBreak }: Lock): number {
   if (lastBreak !== null) bytes += lastBreak.reason.length + lastBreak.address.length;
   return bytes;
 }
+
+/** Returns the key's deadline. For a shared lock this is the latest among its holders, or 0 if one has no lease. */
+export function lastDeadline(item: Item): Millis {
+  const sharedHolders = lockOf(item)?.sharedHolders ?? null;
+  if (sharedHolders === null) return item.deadlineMs;
+  let last = 0;
+  for (const { deadlineMs } of sharedHolders.values()) {
+    if (deadlineMs === 0) return 0;
+    last = Math.max(last, deadlineMs);
+  }
+  return last;
+}
