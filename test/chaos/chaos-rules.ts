@@ -68,10 +68,14 @@ function assertNotVacuous({ load, history, resource, felt }: Trial): void {
   assert.ok(resource.writes > 100 * felt.length, "the resource was hardly used");
   assert.ok(load.extensions > 0, "no lease was extended");
   assert.ok(load.deaths > 0, "no holder died");
+  assert.ok(
+    history.calls.some(({ node, outcome }) => node === 0 && outcome === "answered"),
+    "no agent was used",
+  );
   assert.ok(load.moves > 0, "no client had to move on");
 }
 
-function summary({ cluster, load, history, resource }: Trial): void {
+function summary({ cluster, agents, load, history, resource }: Trial): void {
   const { answered, refused, unknown, reasons } = history.count();
   const { ioredis, redlock4, redlock5 } = load.grants;
   const why = [...reasons].map(([reason, count]) => `${count} ${reason}`).join(", ");
@@ -79,6 +83,7 @@ function summary({ cluster, load, history, resource }: Trial): void {
     `summary: ${cluster.nodes.length} nodes: ${answered} operations done, ${refused} refused, ` +
       `${unknown} unknown (${why.replaceAll(/\.(?=,|$)/g, "")})`,
   );
+  console.log(`summary: ${agents.flatMap(({ moves }) => moves).length} moves of agents`);
   console.log(
     `summary: locks taken: ${ioredis} ioredis, ${redlock4} redlock 4, ${redlock5} redlock 5; ` +
       `${load.extensions} extended, ${load.deaths} holders died; guarded resource: ` +

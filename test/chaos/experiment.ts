@@ -7,8 +7,15 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { Prng } from "../../src/base/prng.ts";
+import { withAgents, type AgentProcess } from "../support/agent-process.ts";
 import { judge } from "./judge.ts";
-import { KEPT_LOGS, withCluster, type Cluster, type ClusterOptions } from "./cluster.ts";
+import {
+  CLIENT_PORT,
+  KEPT_LOGS,
+  withCluster,
+  type Cluster,
+  type ClusterOptions,
+} from "./cluster.ts";
 import { GuardedResource } from "./guarded-resource.ts";
 import type { Fault, FaultKind } from "./faults.ts";
 import { History } from "./history.ts";
@@ -30,6 +37,7 @@ export interface Felt {
 
 export interface Trial {
   readonly cluster: Cluster;
+  readonly agents: readonly AgentProcess[];
   readonly load: Load;
   readonly meter: ProgressMeter;
   readonly history: History;
@@ -52,6 +60,22 @@ const RECOVERY_MS_MAX = 15_000;
 /** How long the measurement continues after a fault is healed. */
 const AFTER_MS = 500;
 
+/** The lab has its own loopback interface, so the agents can use the nodes' port number. */
+const AGENT_HOSTS = ["127.0.0.1", "127.0.0.2"];
+
+async function withClusterAndAgents<T>(
+  options: TrialOptions,
+  body: (cluster: Cluster, agents: readonly AgentProcess[]) => Promise<T>,
+): Promise<T> {
+  return withCluster(options, async (cluster) => {
+    const nodes = cluster.nodes.map(({ host }) => `${host}:${CLIENT_PORT}`);
+    return withAgents(
+      AGENT_HOSTS.map((host) => ({ nodes, port: CLIENT_PORT, args: ["--bind", host] })),
+      async (agents) => body(cluster, agents),
+    );
+  });
+}
+
 /** Runs `body` under load. Then stops the load, reads the keys again and checks the history. */
 export async function withTrial(
   options: TrialOptions,
@@ -59,18 +83,26 @@ export async function withTrial(
 ): Promise<Trial> {
   const { name, seed } = options;
   console.log(`${name}: CHAOS_SEED=${seed}`);
-  return withCluster({ ...options, name: `${name}-${seed}` }, async (cluster) => {
+  return withClusterAndAgents({ ...options, name: `${name}-${seed}` }, async (cluster, agents) => {
     const random = new Prng(seed);
     const history = new History();
     const resource = new GuardedResource();
     const meter = new ProgressMeter(options.groups);
     const hosts = cluster.nodes.map(({ host }) => host);
-    const world = { hosts, groups: options.groups, history, resource, meter, random };
+    const world = {
+      hosts,
+      agentHosts: AGENT_HOSTS,
+      groups: options.groups,
+      history,
+      resource,
+      meter,
+      random,
+    };
     const load = new Load(world, options.load);
     const felt: Felt[] = [];
     const suffer = (faults: readonly Fault[], forMs: number): Promise<Felt> =>
       sufferFrom({ faults, forMs, meter, history, felt });
-    const trial: Trial = { cluster, load, meter, history, resource, random, felt, suffer };
+    const trial: Trial = { cluster, agents, load, meter, history, resource, random, felt, suffer };
     try {
       try {
         assert.ok(await meter.all(RECOVERY_MS_MAX), "the cluster never began to work");

@@ -17,6 +17,7 @@ export type Outcome<Value = unknown> =
 
 export interface Asked {
   readonly client: string;
+  /** 0 for an agent. */
   readonly node: NodeId;
   readonly group: GroupId;
   readonly action: Action;

@@ -19,6 +19,8 @@ import type { ProgressMeter } from "./progress-meter.ts";
 
 export interface World {
   readonly hosts: readonly string[];
+  /** The hosts of the agents. Every third application, apart from the probers, uses one instead of the nodes. */
+  readonly agentHosts: readonly string[];
   readonly groups: number;
   readonly history: History;
   readonly resource: GuardedResource;
@@ -410,13 +412,19 @@ export class Load {
   #application(
     index: number,
     Client: RedisClass = Redis6,
-    hosts: readonly string[] = this.#world.hosts,
+    hosts: readonly string[] = this.#hostsOf(index),
   ): Application {
     const first = index % hosts.length;
     const inTurn = [...hosts.slice(first), ...hosts.slice(0, first)];
     const application = new Application({ hosts: inTurn, Client });
     this.#applications.push(application);
     return application;
+  }
+
+  #hostsOf(index: number): readonly string[] {
+    const { hosts, agentHosts } = this.#world;
+    const at = Math.floor(index / 3) % agentHosts.length;
+    return index % 3 === 2 ? agentHosts.slice(at, at + 1) : hosts;
   }
 
   /** A hash tag whose keys belong to a group. */
