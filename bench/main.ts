@@ -13,6 +13,7 @@ import { VERSION } from "../src/config/version.ts";
 import { missingPrograms, type Program } from "../test/support/programs.ts";
 import { measureAgent } from "./agent/agent.ts";
 import { measureBackup } from "./backup.ts";
+import { measuredCommit } from "./commit.ts";
 import { costTable, measureCost } from "./cost/cost.ts";
 import { measureDeployments } from "./deployments/deployments.ts";
 import { deploymentsText } from "./deployments/results.ts";
@@ -104,7 +105,7 @@ async function run(options: BenchOptions): Promise<void> {
     short: options.short,
     rounds: options.rounds,
     machine: describeMachine(directory),
-    versions: { node: process.version, paxlock: VERSION, redis: null },
+    versions: { node: process.version, paxlock: VERSION, commit: measuredCommit(), redis: null },
     redis: null,
     memory: null,
     cost: null,

@@ -21,7 +21,13 @@ export interface Report {
   readonly short: boolean;
   readonly rounds: number;
   readonly machine: Machine;
-  readonly versions: { readonly node: string; readonly paxlock: string; redis: string | null };
+  readonly versions: {
+    readonly node: string;
+    readonly paxlock: string;
+    /** Null outside a Git checkout, and if `src` has uncommitted changes. */
+    readonly commit: string | null;
+    redis: string | null;
+  };
   redis: readonly ComparisonRow[] | null;
   memory: readonly FigureRow[] | null;
   cost: readonly CostRow[] | null;

@@ -1,10 +1,10 @@
-/** `npm run bench:publish -- FILE…`: writes the manual's benchmark tables from the files of `--json`. */
+/** `npm run bench:publish -- FILE…`: writes the tables of the manual and the benchmark notes from the files of `--json`. */
 import { readFileSync, writeFileSync } from "node:fs";
 import type { Report } from "../results.ts";
 import { hasResults, withResults } from "./page.ts";
 
-const PAGES = ["benchmarks", "capacity-benchmarks", "isolation-benchmarks"].map(
-  (name) => new URL(`../../docs/${name}.md`, import.meta.url),
+const PAGES = ["../../docs/benchmarks.md", "../README.md"].map(
+  (path) => new URL(path, import.meta.url),
 );
 
 function readReport(path: string): Report {

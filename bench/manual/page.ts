@@ -11,8 +11,9 @@ export function withResults(page: string, reports: readonly Report[]): string {
   const [setting, other] = new Set(reports.map(settingOf));
   if (setting === undefined) throw new Error("name the files that npm run bench -- --json wrote");
   if (other !== undefined) throw new Error(`the files disagree:\n${setting}\n${other}`);
-  for (const { short, command, peers, deployments } of reports) {
+  for (const { short, command, versions, peers, deployments } of reports) {
     if (short) throw new Error(`${command} was a short run`);
+    if (!versions.commit) throw new Error(`${command} did not run on a committed version of src`);
     if ([...(peers?.failures ?? []), ...(deployments?.failures ?? [])].length > 0)
       throw new Error(`${command} has failed measurements`);
   }
@@ -44,7 +45,8 @@ function resultsOf(name: string, reports: readonly Report[]): string | null {
     const table = tableOf(report);
     if (table.rows.length === 0) continue;
     const command = report.command.replace(/ --(json|svg|dir)[ =]\S+/g, "");
-    const versions = `Paxlock ${report.versions.paxlock} on Node.js ${report.versions.node.slice(1)}`;
+    const { paxlock, commit, node } = report.versions;
+    const versions = `Paxlock ${paxlock} (commit ${commit ?? ""}) on Node.js ${node.slice(1)}`;
     return `<!-- prettier-ignore -->\n${markdown(table)}\n\n\`${command}\`, ${versions}, ${report.date.slice(0, 10)}`;
   }
   return null;

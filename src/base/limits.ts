@@ -1193,7 +1193,7 @@ export const STRING_BYTES_MAX = 2 ** 29 - 24;
 /**
  * Interpreter steps of a script. An interpreter step is about two simple Lua instructions, and counts as four of the steps
  * that limit a script together with its commands. Other requests wait meanwhile: an endless empty loop took about 100 ms,
- * and the [slowest generated script](../isolation-benchmarks.md#scripts) 300 ms.
+ * and the [slowest generated script](../../bench/README.md#scripts) 300 ms.
  */
 export const SCRIPT_STEPS_MAX = 5_000_000;
 

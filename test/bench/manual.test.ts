@@ -14,7 +14,7 @@ const report = (results: object): Report =>
     date: "2026-01-02T03:04:05Z",
     command: "npm run bench -- memory --json /private/file.json",
     machine: { processor: "CPU", cores: 2, memoryGigabytes: 8 },
-    versions: { node: "v20.1.0", paxlock: "0.9.0" },
+    versions: { node: "v20.1.0", paxlock: "0.9.0", commit: "0123abcd" },
     ...results,
   }) as Report;
 
@@ -37,10 +37,10 @@ const tenants = [{ workload: "scans", groups: 8, hasRate: false, rounds }];
 const filled = (): string => withResults(PAGE, [report({ memory }), report({ tenants })]);
 
 suite("bench/manual", (test) => {
-  test("a table has its values, command, versions and date, but no path", () => {
+  test("a table has its values, command, versions, commit and date, but no path", () => {
     assert.match(
       filled(),
-      "| 120 MB |\n\n`npm run bench -- memory`, Paxlock 0.9.0 on Node.js 20.1.0, 2026-01-02",
+      "| 120 MB |\n\n`npm run bench -- memory`, Paxlock 0.9.0 (commit 0123abcd) on Node.js 20.1.0, 2026-01-02",
     );
     assert.match(
       filled(),
@@ -50,14 +50,22 @@ suite("bench/manual", (test) => {
 
   test("a table without new results keeps its version, and stays only if the machine is the same", () => {
     assert.is(withResults(filled(), [report({ memory })]), filled());
-    const newer = report({ memory, versions: { node: "v20.1.0", paxlock: "0.10.0" } });
-    assert.is(withResults(filled(), [newer]), filled().replace("0.9.0", "0.10.0"));
+    const newer = report({
+      memory,
+      versions: { node: "v20.1.0", paxlock: "0.10.0", commit: "4567cdef" },
+    });
+    assert.is(
+      withResults(filled(), [newer]),
+      filled().replace("0.9.0 (commit 0123abcd)", "0.10.0 (commit 4567cdef)"),
+    );
     const larger = report({ memory, machine: { processor: "CPU", cores: 4, memoryGigabytes: 8 } });
     assert.throws(() => withResults(filled(), [larger]), /"tenants" is of another machine/);
     assert.throws(() => withResults(PAGE, [larger, report({ tenants })]), /files disagree/);
   });
 
-  test("short and failed runs are rejected", () => {
+  test("short and failed runs, and those of uncommitted source, are rejected", () => {
+    const versions = { node: "v20.1.0", paxlock: "0.9.0", commit: null };
+    assert.throws(() => withResults(PAGE, [report({ versions })]), /committed version/);
     assert.throws(() => withResults(PAGE, [report({ short: true })]), /short run/);
     assert.throws(() => withResults(PAGE, [report({ peers: { failures: ["x"] } })]), /failed/);
   });

@@ -359,19 +359,22 @@ suite("tidy/docs: references", (test) => {
     assert.equal(wrong, []);
   });
 
-  test("benchmark results come with command, date and machine", () => {
-    for (const page of ["docs/benchmarks.md", "docs/isolation-benchmarks.md"].map((path) =>
-      readText(path),
-    )) {
-      const sources = page
+  test("benchmark results come with command, commit, date and machine", () => {
+    for (const page of ["docs/benchmarks.md", "bench/README.md"].map((path) => readText(path))) {
+      const results = page.slice(page.indexOf("<!-- bench: setting -->"));
+      // The notes also have a table of message types, which is not a measurement.
+      const sources = results
         .split("\n\n")
-        .flatMap((part, index, parts) => (/^\|/m.test(part) ? [parts[index + 1] ?? ""] : []));
+        .flatMap((part, index, parts) => (/^\|.*--:/m.test(part) ? [parts[index + 1] ?? ""] : []));
 
       assert.ok(sources.length > 0);
-      assert.match(page, /<!-- bench: setting -->\n\n.* cores/);
+      assert.match(results, /^<!-- bench: setting -->\n\n.* cores/);
       for (const source of sources)
-        assert.match(source, /^`npm run bench .*`, Paxlock \S+ on Node\.js \S+, 20\d\d-\d\d-\d\d$/);
-      assert.not.match(page, "--short");
+        assert.match(
+          source,
+          /^`npm run bench .*`, Paxlock \S+ \(commit [0-9a-f]{8}\) on Node\.js \S+, 20\d\d-\d\d-\d\d$/,
+        );
+      assert.not.match(results, "--short");
     }
   });
 });

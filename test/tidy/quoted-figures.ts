@@ -32,6 +32,17 @@ export const QUOTED_FIGURES: readonly QuotedFigure[] = [
     file: BENCHMARKS,
     source,
   })),
+  ...(
+    [
+      ["0.9.0 (commit f6af9f41)", "--loop closed --seconds 2"],
+      ["0.9.0 (commit 779f1274)", "--system etcd --seconds 2"],
+      ["0.10.1 (commit 93e75383)", "--part failover"],
+    ] as const
+  ).map(([quoted, command]) => ({
+    quoted,
+    file: BENCHMARKS,
+    source: `${command}\`, Paxlock ${quoted}`,
+  })),
   { quoted: "three million locks", file: LIMITS, source: "three million locks" },
   { quoted: "up to 1 GB", file: LIMITS, source: "NODE_STATE_BYTES_MAX = 1024 * 1024 * 1024;" },
   { quoted: "Node.js 20.12 or later", file: "package.json", source: '"node": ">=20.12"' },

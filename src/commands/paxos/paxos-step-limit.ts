@@ -15,7 +15,7 @@ import { ADMIN_METADATA, hasArguments } from "./definition.ts";
 
 const NAME = "paxos.steplimit";
 
-/** The duration of the slowest known script at the default limit, see `docs/isolation-benchmarks.md`. */
+/** The duration of the slowest known script at the default limit, see `bench/README.md`. */
 const SLOWEST_SCRIPT_MS = 300;
 
 /** The plan has several steps, so that a transaction cannot apply it to only one group. */
