@@ -137,7 +137,7 @@ group 1: promised 8.3, no checkpoint
   index 7 ballot 7.2 (${MEMBERS.length} bytes): members 1=10.0.0.1:16379, 4=10.0.0.4:16379 (learner)
   index 8 ballot 7.2 (${NOTHING.length} bytes): group time 1 ms, wall 1970-01-01T00:00:00.000Z
     advances group time
-  index 9 ballot 7.2 (3 bytes): unreadable, the entry has format 99, this version of Paxlock reads 1 to 4
+  index 9 ballot 7.2 (3 bytes): unreadable, the entry has format 99, this version of Paxlock reads 1 to 5
   index 10 ballot 7.2 (4 bytes): unreadable, the membership is malformed
 `,
     );
