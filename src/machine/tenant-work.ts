@@ -84,7 +84,7 @@ export class TenantWork {
         ? scriptRestricted(limits.ofTenant(db)?.name ?? "", leftMs)
         : reply;
     }
-    work.hasRunOut = false;
+    work.forgetRunOut();
     const reply = execute();
     if (isError(reply) && work.hasRunOut)
       this.#restrict({ db, steps: tagOf(operation), atMs: nowMs });

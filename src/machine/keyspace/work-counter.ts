@@ -92,6 +92,10 @@ export class WorkCounter implements MatchBudget {
     return this.#stepsMax === Infinity ? null : this.#stepsMax;
   }
 
+  forgetRunOut(): void {
+    this.hasRunOut = false;
+  }
+
   begin(stepsMax: number, isForDebtor: boolean): void {
     this.#isForDebtor = isForDebtor;
     this.#steps = 0;
