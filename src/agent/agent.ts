@@ -218,9 +218,15 @@ export class Agent {
     return this.#listening.size > 0 && this.#links.open().some(isLate);
   }
 
+  /** Returns the open links in the order of preference, except that young ones come last. */
+  #targetsOfMoves(nowMs: Millis): Link<Stream>[] {
+    const rank = (link: Link<Stream>): number => Number(link.isYoung(nowMs));
+    return this.#links.open().sort((one, other) => rank(one) - rank(other));
+  }
+
   /** Moves the streams of links that do worse than another. Returns true if such a link remains in use. */
   #leaveTroubledLinks(nowMs: Millis): boolean {
-    const open = this.#links.open();
+    const open = this.#targetsOfMoves(nowMs);
     let hasTrouble = false;
     for (const link of open) {
       if (link !== this.#current && link.streams.size === 0) continue;
@@ -247,7 +253,7 @@ export class Agent {
   #choose(nowMs: Millis): void {
     if (this.#current?.status?.state === "leaving") this.#vacate("it is stopping or being removed");
     if (this.#current !== null || this.#isStopped) return;
-    const open = this.#links.open();
+    const open = this.#targetsOfMoves(nowMs);
     const acceptsUnready = nowMs - this.#vacancy.sinceMs >= UNREADY_WAIT_MS;
     const link =
       open.find((one) => this.#judge.works(one, nowMs)) ??

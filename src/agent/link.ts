@@ -19,6 +19,9 @@ const UNSUPPORTED = /^-(NOAUTH|NOPERM|ERR unknown subcommand)/;
 /** The weight of a new sample in the estimate of the round trip. */
 const ROUND_TRIP_WEIGHT = 1 / 8;
 
+/** Twice the interval at which nodes refresh the cursors of subscribers. */
+const YOUNG_MS: Millis = 2_000;
+
 /** A stream, as its link sees it. */
 export interface LinkedStream {
   output(frame: OutFrame): void;
@@ -44,6 +47,7 @@ export class Link<Stream extends LinkedStream> {
   probedAtMs: Millis;
   /** An estimate that ignores delays, because those of a busy node would make the agent too patient. */
   roundTripMs: Millis = 0;
+  #acceptedAtMs: Millis = Infinity;
   #isProbeOpen = true;
   #statusAtMs: Millis = 0;
   #nextHandle = 1;
@@ -74,6 +78,11 @@ export class Link<Stream extends LinkedStream> {
   /** Returns how long the node has sent nothing although it owes a status. */
   silentMs(nowMs: Millis): Millis {
     return this.#isProbeOpen ? nowMs - Math.max(this.probedAtMs, this.heardAtMs) : 0;
+  }
+
+  /** True while the node may lack messages that a subscriber of another node still needs. It keeps them from its first link on. */
+  isYoung(nowMs: Millis): boolean {
+    return nowMs - this.#acceptedAtMs < YOUNG_MS;
   }
 
   /** Returns the node's time. The agent's own wall clock plays no part. */
@@ -169,6 +178,7 @@ export class Link<Stream extends LinkedStream> {
 
   #statusCame(status: StatusFrame): void {
     const previous = this.status;
+    if (previous === null) this.#acceptedAtMs = this.heardAtMs;
     this.status = status;
     this.#statusAtMs = this.heardAtMs;
     if (status.isReply && this.#isProbeOpen) {

@@ -57,6 +57,32 @@ suite("agent: moving", (test) => {
     assert.equal(cluster.nodes.map(count), before);
   });
 
+  test("a move avoids a node that has just restarted, because it lacks recent messages", () => {
+    const cluster = new FakeCluster();
+    const agents = Array.from(
+      { length: 24 },
+      (_, index) => new VirtualAgent(cluster, `agent ${index}`),
+    );
+    const [failing, restarted, other] = [
+      cluster.node("node0"),
+      cluster.node("node1"),
+      cluster.node("node2"),
+    ];
+    cluster.pass(3_000);
+    const moving = agents.filter((agent) => agent.node === failing);
+    for (const agent of agents) agent.connect("a");
+    restarted.kill();
+    cluster.pass(50);
+    restarted.isUp = true;
+    cluster.pass(1_000);
+
+    failing.kill();
+    cluster.pass(100);
+
+    assert.ok(moving.length >= 4);
+    assert.ok(moving.every((agent) => agent.node === other));
+  });
+
   test("each false alarm doubles the patience up to a limit, and calm restores it", () => {
     const scene = started();
     const steps = [600, 900, 1_400, 2_200, 2_200].map((ms) => Math.floor(pauseOf(scene, ms) / 200));
