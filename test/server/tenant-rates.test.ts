@@ -118,6 +118,20 @@ suite("server/tenant-rates", (test) => {
     }
   });
 
+  test("a node counts the requests in the first report that it reads from a peer", () => {
+    let text = "";
+    const peer = new TenantRates({ reports: () => [], tell: () => undefined });
+    const own = new TenantRates({ reports: () => [{ text, ageMs: 0 }], tell: () => undefined });
+    const admitted = (rates: TenantRates, count: number, nowMs: number): number =>
+      Array.from({ length: count }).filter(() => rates.request(1, 100, "refuse", nowMs) === 0)
+        .length;
+    assert.is(admitted(own, 1, 0), 1);
+    assert.is(admitted(peer, 60, 0), 60);
+    text = peer.report(0).join(" ");
+
+    assert.is(admitted(own, 100, 10), 40);
+  });
+
   test("one busy node can use the whole rate, and a newly busy node is not starved", () => {
     const nodes = new Nodes(3);
     assertWithin(nodes.run(10_000, 1000, [5000, 0, 0]), 11_000);

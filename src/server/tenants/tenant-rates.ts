@@ -78,7 +78,7 @@ export class TenantRates {
     }
     if (limit === Infinity) return 0;
     const earned = ((bucket.tokens < 0 ? REPAYMENT : 1) * limit * elapsedMs) / 1000;
-    const tokens = bucket.tokens + earned - this.#newlyTakenElsewhere(db, bucket, nowMs);
+    const tokens = bucket.tokens + earned - this.#newlyTakenElsewhere(db, bucket, limit, nowMs);
     const peers = bucket.takenElsewhere.length;
     bucket.tokens = Math.max(Math.min(tokens, limit), -limit * Math.max(1, peers));
     const isExcess = bucket.tokens < 1;
@@ -117,26 +117,28 @@ export class TenantRates {
   }
 
   #addBucket(db: number, limit: number, nowMs: Millis): Bucket {
-    // The demand at the other nodes shows how many requests they have just admitted.
-    const tokens = Math.max(0, limit - (this.demand(db, nowMs) * AVERAGED_MS) / 1000);
     const times = { filledMs: nowMs, readAtMs: -Infinity, delayedUntilMs: nowMs };
-    const bucket = { tokens, demand: 0, taken: 0, takenElsewhere: [], ...times };
+    const bucket = { tokens: limit, demand: 0, taken: 0, takenElsewhere: [], ...times };
     this.#buckets.set(db, bucket);
     return bucket;
   }
 
-  #newlyTakenElsewhere(db: number, bucket: Bucket, nowMs: Millis): number {
+  #newlyTakenElsewhere(db: number, bucket: Bucket, limit: number, nowMs: Millis): number {
     if (nowMs - bucket.readAtMs < EXCHANGE_MS / 10) return 0;
     bucket.readAtMs = nowMs;
     let sum = 0;
+    let estimated = 0;
     bucket.takenElsewhere = this.#peers.reports().map(({ text }, peer) => {
       const before = bucket.takenElsewhere[peer];
-      const taken = reported(text, db)[1] ?? before;
+      const [demand = 0, taken] = reported(text, db);
+      if (taken === undefined) return before;
+      // A peer's first count may include old requests. Its demand shows how many it has just admitted.
+      if (before === undefined) estimated += Math.min(taken, (demand * AVERAGED_MS) / 1000);
       // A node restarts its count at 0 after a long idle period.
-      if (taken !== undefined && before !== undefined) sum += Math.max(0, taken - before);
+      else sum += Math.max(0, taken - before);
       return taken;
     });
-    return sum;
+    return sum + Math.min(estimated, limit);
   }
 }
 
