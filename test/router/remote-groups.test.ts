@@ -386,6 +386,8 @@ suite("router/remote-groups", (test) => {
     const pubsub = Object.assign(new PubSub(), {
       channels: () => channels,
       deliver: (channel: string, message: string) => published.push(`${channel} ${message}`),
+      deliverLogged: (event: { channel: string; message: string }) =>
+        published.push(`${event.channel} ${event.message}`),
     });
     const messages = new EventMessages(world.node(REMOTE).core.events, pubsub, "K$");
     prepare(world, []);
