@@ -50,6 +50,14 @@ async function scene(body: (scene: Scene) => Promise<void>, login?: string): Pro
   const cluster = await sharedCluster();
   const direct = await cluster.node(1).client();
   await direct.call("FLUSHALL");
+  // A node that applied the flush later would invalidate a cache, or give a subscriber an older cursor.
+  await until("all nodes have applied the flush", async () => {
+    const statuses = await Promise.all(cluster.ids.map((id) => cluster.status(id)));
+    const indexes = statuses.map((status) =>
+      status?.groups.map((group) => group.appliedIndex).join(),
+    );
+    return indexes.every((text) => text !== undefined && text === indexes[0]);
+  });
   const ports = cluster.ids.map((id) => cluster.clientPort(id));
   await withTestAgent(
     { ports, login: login === undefined ? null : { user: login, password: "secret" } },

@@ -13,10 +13,7 @@ export interface TestAgent {
   readonly port: number;
   readonly events: readonly AgentEvent[];
   client(): Promise<RespClient>;
-  /**
-   * Discards everything that the nodes send while `during` runs, and then breaks all links. All links are equally
-   * silent, so the agent does not move before that.
-   */
+  /** Discards everything that the nodes send while `during` runs, and then breaks all links. */
   losingReplies(during: () => Promise<unknown>): Promise<void>;
 }
 
@@ -28,13 +25,24 @@ export async function withTestAgent(
   const links = new Set<Socket>();
   const clients: RespClient[] = [];
   let isDeaf = false;
+  let greetings = 0;
+  // The agent's time passes only while it has no node, so that a busy machine causes no move of its own.
+  let hasNode = (): boolean => false;
+  let [nowMs, readAtMs] = [0, performance.now()];
+  const monotonicMs = (): number => {
+    const elapsedMs = performance.now() - readAtMs;
+    readAtMs += elapsedMs;
+    return (nowMs += hasNode() ? 0 : elapsedMs);
+  };
   const agent = new Agent(ports.map(String), {
     ...SYSTEM_PORTS,
+    clock: { monotonicMs },
     login: () => login,
     report: (event) => void events.push(event),
     dial: (address, receiver) => {
       const socket = connect({ host: "127.0.0.1", port: Number(address), noDelay: true });
       links.add(socket);
+      socket.once("data", () => (greetings += 1));
       forwardEvents(socket, {
         ...receiver,
         data: (bytes) => void (isDeaf || receiver.data(bytes)),
@@ -42,13 +50,14 @@ export async function withTestAgent(
       return pipeOf(socket);
     },
   });
+  hasNode = () => agent.isReady;
   const listener = createServer({ allowHalfOpen: true, noDelay: true }, (socket) =>
     forwardEvents(socket, agent.accept(pipeOf(socket), socket.remotePort ?? 0)),
   );
   await once(listener.listen(0, "127.0.0.1"), "listening");
   const { port } = listener.address() as AddressInfo;
   try {
-    await until("the agent is ready", () => agent.isReady);
+    await until("the agent has all its links", () => agent.isReady && greetings >= links.size);
     await body({
       port,
       events,
