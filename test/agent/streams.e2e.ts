@@ -33,6 +33,18 @@ function sharedCluster(): Promise<PaxlockCluster> {
   }));
 }
 
+/** Waits until every node has applied the writes that have been answered. */
+async function untilApplied(): Promise<void> {
+  const cluster = await sharedCluster();
+  await until("all nodes have applied the same entries", async () => {
+    const statuses = await Promise.all(cluster.ids.map((id) => cluster.status(id)));
+    const indexes = statuses.map((status) =>
+      status?.groups.map((group) => group.appliedIndex).join(),
+    );
+    return indexes.every((text) => text !== undefined && text === indexes[0]);
+  });
+}
+
 interface Scene {
   readonly agent: TestAgent;
   readonly client: RespClient;
@@ -51,13 +63,7 @@ async function scene(body: (scene: Scene) => Promise<void>, login?: string): Pro
   const direct = await cluster.node(1).client();
   await direct.call("FLUSHALL");
   // A node that applied the flush later would invalidate a cache, or give a subscriber an older cursor.
-  await until("all nodes have applied the flush", async () => {
-    const statuses = await Promise.all(cluster.ids.map((id) => cluster.status(id)));
-    const indexes = statuses.map((status) =>
-      status?.groups.map((group) => group.appliedIndex).join(),
-    );
-    return indexes.every((text) => text !== undefined && text === indexes[0]);
-  });
+  await untilApplied();
   const ports = cluster.ids.map((id) => cluster.clientPort(id));
   await withTestAgent(
     { ports, login: login === undefined ? null : { user: login, password: "secret" } },
@@ -183,6 +189,7 @@ suite("streams", (test) => {
     scene(async ({ agent, client, direct }) => {
       const publish = (text: string) => direct.call("EVAL", PUBLISH, 1, "k", "news", text);
       await publish("before the subscription");
+      await untilApplied();
       await client.pipeline([
         ["SUBSCRIBE", "news"],
         ["PSUBSCRIBE", "ne*"],
