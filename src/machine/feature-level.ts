@@ -232,6 +232,10 @@ export const FEATURES = {
   restrictedScripts: 14,
   /** PAXOS.STEPLIMIT raises the step limit of scripts and transactions, and the limit's errors name that command. */
   stepLimit: 14,
+
+  // Level 15.
+  /** A node forwards the requests of one turn in one message, and receives their replies in one message. */
+  forwardBatches: 15,
 } as const;
 
 /** The highest feature level that this build supports. */

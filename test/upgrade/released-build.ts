@@ -38,6 +38,7 @@ export const UPGRADED_RELEASES: readonly ReleasedCommit[] = [
   { commit: "375d7029cb765658f2d4acf4013009bfa0d9a3a6", version: "0.8.0", featureLevel: 11 },
   { commit: "269f421131deaf53038bb8c138c62d1829a5e481", version: "0.9.0", featureLevel: 12 },
   { commit: "b2a201a4a6308c1323faae1a807e92abfe944e7f", version: "0.10.1", featureLevel: 13 },
+  { commit: "76b174c93f0dc357c18fe875f9751b6ec5bc819c", version: "0.11.0", featureLevel: 14 },
 ];
 
 /** The baseline of the cost benchmark. It may have the same feature level as this build. */
@@ -48,6 +49,11 @@ export const PREVIOUS_LEVEL_RELEASE = present(
   UPGRADED_RELEASES.findLast(({ featureLevel }) => featureLevel < FEATURE_LEVEL),
   "a release has a lower feature level",
 );
+
+/** CI upgrades from the last two feature levels, so that one upgrade skips a level. */
+export const RECENT_RELEASES = UPGRADED_RELEASES.filter(
+  ({ featureLevel }) => featureLevel < FEATURE_LEVEL,
+).slice(-2);
 
 /** Why a commit cannot be built here, such as in a shallow clone; null if it can. */
 export function unavailable(commit: string): string | null {
