@@ -741,6 +741,12 @@ export const CALL_COMMAND = {
       default: "10s",
     },
     ...NODE_OPTIONS,
+    {
+      name: "db",
+      placeholder: "number",
+      meaning: "Database in which the commands run, 0 to 15.",
+      default: "the database in the --address URL, otherwise 0",
+    },
   ],
 } as const satisfies OwnCommand;
 

@@ -71,13 +71,22 @@ type Token = NonNullable<ReturnType<typeof parseArgs>["tokens"]>[number];
  * Splits the arguments into tokens. Strict mode is off, because it rejects values such as `-1`, and its errors may
  * quote a password.
  */
+const NEGATIVE_NUMBER = /^-(\d+(\.\d+)?|inf)$/;
+
 function tokenize(args: readonly string[], command: OwnCommand): readonly Token[] {
   const options: ParseArgsConfig["options"] = {};
   for (const { name } of OPTIONS) options[name] = { type: "string" };
   for (const { name, alias = name, placeholder } of command.options) {
     options[name] = options[alias] = { type: placeholder === undefined ? "boolean" : "string" };
   }
-  return parseArgs({ args: [...args], options, strict: false, tokens: true }).tokens;
+  const { tokens } = parseArgs({ args: [...args], options, strict: false, tokens: true });
+  // `parseArgs` splits a negative number into short options, one for each character.
+  return tokens.flatMap((token, at): Token[] => {
+    const { kind, index } = token;
+    const value = args[index] ?? "";
+    if (kind !== "option" || !NEGATIVE_NUMBER.test(value)) return [token];
+    return tokens[at - 1]?.index === index ? [] : [{ kind: "positional", index, value }];
+  });
 }
 
 function serveOption(name: string, command: OwnCommand): { readonly placeholder: string } {

@@ -26,6 +26,8 @@ suite("cli/call", (test) => {
         "1) -x\n2) 1) 1\n   2) (empty array)\n",
       ]);
       assert.equal(await call("MGET", "a", "b"), [0, "1) é \\x1b\n2) (nil)\n"]);
+      assert.equal(await call("INCRBY", "a", "-15", "--db", "3"), [0, "-15\n"]);
+      assert.equal(await call("GET", "a", `--address=redis://127.0.0.1:${port}/3`), [0, "-15\n"]);
       assert.equal(await call("--timeout=2s", "BLPOP", "list", "0"), [
         69,
         "paxlock: no reply within 2000 ms; the command may have run\n",

@@ -103,6 +103,7 @@ suite("cli/own-options", (test) => {
 
     assert.equal(parts("--yes", "--", "--yes"), [["--yes"], [["yes", ""]]]);
     assert.equal(parts("--", "--"), [["--"], []]);
+    assert.equal(parts("-1.5", "--yes"), [["-1.5"], [["yes", ""]]]);
     assert.is(parts("--"), 'the KEY is missing; see "paxlock help break"');
     assert.match(String(parts("a", "--", "--yes")), 'unexpected argument "--yes"');
     assert.is(refusal(STATUS_COMMAND, "--"), refusal(STATUS_COMMAND, "--", "a"));

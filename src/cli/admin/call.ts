@@ -5,7 +5,7 @@ import { fromBytes, toBytes } from "../../config/values.ts";
 import { isErrorReply, type ClientReply } from "../../resp/reply-parser.ts";
 import { failureOf, withNode } from "../connection/cluster-client.ts";
 import { NodeUnreachable, type NodeClient } from "../connection/node-client.ts";
-import { addressOf } from "../connection/target.ts";
+import { addressOf, databaseOf } from "../connection/target.ts";
 import { Unavailable, UsageError } from "../output/complain.ts";
 import { CALL_COMMAND, CALL_TIMEOUT_MS } from "../own-commands.ts";
 import { ownDuration, splitOptions } from "../own-options.ts";
@@ -14,6 +14,7 @@ export async function call(argv: readonly string[]): Promise<void> {
   const options = splitOptions(argv, CALL_COMMAND);
   const { own, operands } = options;
   const address = addressOf(options);
+  const db = databaseOf(options) ?? 0;
   const timeoutMs = ownDuration(own, {
     name: "timeout",
     min: 1,
@@ -22,6 +23,7 @@ export async function call(argv: readonly string[]): Promise<void> {
   });
   const commands = operands.length > 0 ? [operands.map(toBytes)] : await readCommands();
   const sendAll = async (node: NodeClient): Promise<void> => {
+    if (db !== 0) await send(node, ["SELECT", String(db)]);
     for (const words of commands) process.stdout.write(`${replyText(await send(node, words))}\n`);
   };
   await withNode(address, sendAll, timeoutMs);
