@@ -28,6 +28,7 @@ import { RESTORE_COMMAND } from "../own-commands.ts";
 import { ownDuration, splitOptions } from "../own-options.ts";
 import { stopSignal } from "../unless-stopped.ts";
 import { ClusterPort } from "./cluster-port.ts";
+import { usersKeepingLogin } from "./login-password.ts";
 import { probeOldCluster } from "./old-cluster.ts";
 import { freezeWarning, lines, planText, restoreReport } from "./report.ts";
 
@@ -36,6 +37,8 @@ const FREEZE_MS_MAX = 365 * 24 * 3_600_000;
 const NOT_COMPLETE =
   "The cluster serves no keys until the same command has completed, or you run paxlock restore --cancel";
 const RUN_AGAIN = "Run the same command again";
+const KEEPS_LOGIN =
+  "The user default has other passwords in the copy, and also keeps the password of this command.\n";
 
 export async function restore(argv: readonly string[]): Promise<void> {
   const options = splitOptions(argv, RESTORE_COMMAND);
@@ -86,7 +89,7 @@ function orderOf(own: ReadonlyMap<string, string>): RestoreOrder {
 
 class RestoreCommand {
   readonly #port: ClusterPort;
-  readonly #tls: NodeAddress["tls"];
+  readonly #address: NodeAddress;
   readonly #isDryRun: boolean;
   readonly #isDrill: boolean;
   readonly #asks: boolean;
@@ -94,7 +97,7 @@ class RestoreCommand {
 
   constructor(address: NodeAddress, own: ReadonlyMap<string, string>) {
     this.#port = new ClusterPort(address);
-    this.#tls = address.tls;
+    this.#address = address;
     this.#isDryRun = own.has("dry-run");
     this.#isDrill = own.has("drill");
     this.#asks = canAsk() && !own.has("yes") && !this.#isDryRun;
@@ -107,6 +110,7 @@ class RestoreCommand {
   async restore(copy: ClusterCopy, given: RestoreOrder): Promise<void> {
     const facts = await this.#facts(copy);
     const { cluster } = facts.target;
+    const users = usersKeepingLogin(copy.users, this.#address);
     let order = given;
     let plan = planRestore(copy, order, facts);
     if (plan.kind === "refused" && plan.check === "old-unknown" && this.#asks) {
@@ -118,13 +122,15 @@ class RestoreCommand {
     if (plan.kind === "load") {
       const { endpoint } = await this.#port.client.connect();
       const target = { ...facts.target, address: formatEndpoint(endpoint) };
-      if (!(await this.#approve(planText(copy, plan, target)))) return;
+      const text = planText(copy, plan, target) + (users === null ? "" : KEEPS_LOGIN);
+      if (!(await this.#approve(text))) return;
       // Plan again, because the old cluster may have issued fencing tokens while the operator was being asked.
       if (this.#asks) plan = planRestore(copy, order, await this.#facts(copy));
     }
     if (plan.kind === "refused") throw new CommandFailed(plan.reason);
     if (plan.kind === "load") {
-      const outcome = await this.#run(restoreSteps(copy, plan), NOT_COMPLETE);
+      const steps = restoreSteps({ ...copy, users: users ?? copy.users }, plan);
+      const outcome = await this.#run(steps, NOT_COMPLETE);
       if (outcome.kind === "refused") throw new CommandFailed(outcome.reason);
       if (outcome.kind === "restored") {
         process.stdout.write(restoreReport(copy, plan, { cluster, keys: outcome.keys }));
@@ -196,7 +202,7 @@ class RestoreCommand {
     const { endpoint } = await this.#port.client.connect();
     const probes = this.#isDrill
       ? []
-      : await probeOldCluster(copy, { status, endpoint, tls: this.#tls });
+      : await probeOldCluster(copy, { status, endpoint, tls: this.#address.tls });
     // Read the clocks last, so that the minimum fencing token covers all the time in which the old cluster may have
     // run.
     const reports = await this.#run(readAllSlots());
