@@ -127,6 +127,9 @@ suite("cli/init", (test) => {
         ["a A. b", /^2: a would have two nodes/],
         ["a:6379", /^2: "a:6379" is not a machine's/],
         ["a;b", /^2: .* is not a machine's/],
+        ["a user:secret@b", /^2: HOST 2 is not a machine's/],
+        ["a,b,c", /^2: .* separate the hosts with spaces/],
+        ["--renew --extra-hosts a,*.b", /^2: host 2 of --extra-hosts is not/],
         ["0:0::0", /^2: .* is not a machine's/],
         ["a b c --peer-port 6379", /^2: port 6379 is used twice/],
         ["a b c --cluster-id ../x", /^2: --cluster-id must/],
@@ -221,7 +224,7 @@ suite("cli/init", (test) => {
       const first = state();
       for (const step of ["add", "switch", "drop"]) {
         const before = state();
-        await files.init(`--ca ${step}`);
+        assert.not.match(await files.init(`--ca ${step}`), /--ca \w+$/m, "--dir is repeated");
         const after = state();
         assert.match(await files.init(`--ca ${step}`), "1: the next step is");
         for (const authorities of [...before.authorities, ...after.authorities]) {
@@ -236,6 +239,25 @@ suite("cli/init", (test) => {
       for (const each of state().authorities)
         assert.not.ok(trusts(each, first.certificates[0] ?? ""));
     });
+  });
+
+  test("files may have a byte-order mark, CRLF, UTF-16 and no final line break", async () => {
+    for (const encoding of ["utf8", "utf16le"] as const) {
+      await withGenerated(async (files) => {
+        const { password } = files.node(1);
+        for (const name of files.paths().filter((each) => each.includes("/"))) {
+          const text = `\uFEFF${files.read(name).trimEnd().replaceAll("\n", "\r\n")}`;
+          writeFileSync(join(files.root, name), text, encoding);
+        }
+
+        assert.match(await files.init("--replace 1"), "member replace 1 4");
+        await files.init("--ca add");
+
+        assert.is(files.node(4).password, password);
+        assert.not.match(files.read("node-4/node.conf"), /[\r\uFEFF]/);
+        assert.is(files.read("app-a/ca.pem").match(/^-----BEGIN/gm)?.length, 2);
+      });
+    }
   });
 
   test("the backup script keeps the newest files up to a count and a size, and deletes nothing after a failure", async () => {

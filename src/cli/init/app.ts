@@ -1,10 +1,13 @@
 /** `paxlock app create`: creates an application's tenant and user, and the directory of its agent. */
+import { realpathSync } from "node:fs";
+import { dirname } from "node:path";
 import { formatEndpoint } from "../../base/address.ts";
 import { addressOf, targetOf } from "../connection/target.ts";
-import { CommandFailed, UsageError } from "../output/complain.ts";
+import { CommandFailed, UsageError, warn } from "../output/complain.ts";
 import { APP_AGENT_PORT, APP_COMMAND, APP_LIMITS } from "../own-commands.ts";
-import { ownNumber, splitOptions } from "../own-options.ts";
+import { loadProcessConfiguration, ownNumber, splitOptions } from "../own-options.ts";
 import {
+  AGENT_CONF,
   APP_NAME,
   appDirectory,
   appFiles,
@@ -12,6 +15,7 @@ import {
   passwordRule,
   PROMETHEUS,
 } from "./client-files.ts";
+import { ADMIN, CLUSTER_FILE } from "./cluster.ts";
 import { Directory } from "./directory.ts";
 import { acceptsPassword, readPassword, withRequests } from "./users.ts";
 
@@ -31,7 +35,8 @@ export async function app(argv: readonly string[]): Promise<void> {
     max: 65_535,
     otherwise: APP_AGENT_PORT,
   });
-  const { endpoints, tls } = targetOf(options);
+  const configuration = loadProcessConfiguration(options.serve);
+  const { endpoints, tls } = targetOf(options, configuration);
   const addresses = endpoints.map(
     (each) => `${tls === undefined ? "" : "rediss://"}${formatEndpoint(each)}`,
   );
@@ -71,9 +76,26 @@ export async function app(argv: readonly string[]): Promise<void> {
   const lines = isNew
     ? [
         `Created the application ${name}. Install ${path} on each of its machines:`,
-        `  scp -r ${path} HOST: && ssh -t HOST sudo sh ${files}/install.sh`,
+        `  scp -r ${directory.shellPath(files)} HOST: && ssh -t HOST sudo sh ${files}/install.sh`,
         `The application then connects to redis://localhost:${agentPort}.`,
       ]
     : [`The cluster has the application ${name}. ${path} already existed, and is unchanged.`];
   process.stdout.write(`${lines.join("\n")}\n`);
+  if (isNew && addresses.length === 1) {
+    warn(
+      `warning: the agent knows only one node, so it cannot fail over; list any others in ${directory.path(`${files}/${AGENT_CONF}`)}`,
+    );
+  }
+  warnIfMisplaced(directory, files, configuration.configFile);
+}
+
+/** `paxlock init` gives a new CA and new addresses only to the applications in its own directory. */
+function warnIfMisplaced(directory: Directory, files: string, configFile: string): void {
+  if (configFile === "") return;
+  const home = new Directory(dirname(dirname(configFile)));
+  if (!home.has(`${ADMIN}/${CLUSTER_FILE}`)) return;
+  if (realpathSync(home.path(".")) === realpathSync(directory.path("."))) return;
+  warn(
+    `warning: move ${directory.path(files)} to ${home.path(".")}, or paxlock init will not update its CA and addresses`,
+  );
 }

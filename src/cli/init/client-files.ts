@@ -79,6 +79,13 @@ export interface Application {
   readonly agentPort: number;
 }
 
+const PORT_CHECK = `# The application would silently take its locks from another agent or a Redis server on the same port.
+port=$(sed -n 's/^port  *\\([1-9][0-9]*\\).*/\\1/p' ${AGENT_CONF} | tail -n 1)
+if [ -n "$port" ] && ! grep -q "^bind " ${AGENT_CONF} && ! grep -qsw "^port  *$port" $target/${AGENT_CONF}; then
+  node -e 'const server = net.createServer().listen(process.argv[1], "127.0.0.1", () => server.close())' "$port" 2>/dev/null ||
+    fail "port $port is in use on this machine; stop the program that uses it, or set another port in ${AGENT_CONF}"
+fi`;
+
 export function appFiles({ name, password, addresses, ca, agentPort }: Application): Files {
   const service = `paxlock-agent-${name}.service`;
   const target = `/etc/paxlock-agent-${name}`;
@@ -117,6 +124,8 @@ WantedBy=multi-user.target
   const install = `#!/bin/sh
 # Installs and starts the agent of ${name}. Run it again to install changed files; it does not restart the agent.
 ${installChecks(target, AGENT_CONF)}
+
+${PORT_CHECK}
 
 ${installFiles("paxlock-agent", AGENT_CONF, Object.keys(secrets))}
 install -m 644 -t /etc/systemd/system ${service}

@@ -10,6 +10,7 @@ import {
 } from "node:fs";
 import { dirname, join } from "node:path";
 import { errorMessage } from "../../base/error-message.ts";
+import { utf8Bytes } from "../../config/config-file.ts";
 import { CommandFailed } from "../output/complain.ts";
 
 /** File contents by name. */
@@ -28,6 +29,16 @@ export class Directory {
     return join(this.#root, name);
   }
 
+  /** Like {@link path}, quoted for a shell. */
+  shellPath(name: string): string {
+    return shellWord(this.path(name));
+  }
+
+  /** The text to append to a printed command, so that it uses this directory too. */
+  get option(): string {
+    return this.#root === "." ? "" : ` --dir ${this.shellPath(".")}`;
+  }
+
   has(name: string): boolean {
     return existsSync(this.path(name));
   }
@@ -38,8 +49,11 @@ export class Directory {
     return names.filter((name) => pattern.test(name)).sort();
   }
 
+  /** Undoes what an editor may have changed: returns the text without a byte-order mark, with LF after every line. */
   read(name: string): string {
-    return this.#try("read", name, (path) => readFileSync(path, "utf8"));
+    const bytes = utf8Bytes(this.#try("read", name, (path) => readFileSync(path)));
+    const text = Buffer.from(bytes, "latin1").toString().replaceAll("\r\n", "\n");
+    return text.endsWith("\n") ? text : `${text}\n`;
   }
 
   refuseExisting(names: readonly string[]): void {
@@ -91,6 +105,10 @@ export class Directory {
       );
     }
   }
+}
+
+export function shellWord(text: string): string {
+  return /^[\w./:-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
 
 function writePrivate(path: string, text: string): void {

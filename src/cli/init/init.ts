@@ -1,7 +1,7 @@
 /** `paxlock init`: parses the request, changes the generated directories, and prints the next steps. */
 import { randomBytes } from "node:crypto";
 import { resolve } from "node:path";
-import { isHostName, isIpv4, isIpv6 } from "../../base/address.ts";
+import { isHostName, isIpv4, isIpv6, isLoopback } from "../../base/address.ts";
 import { present } from "../../base/assert.ts";
 import { withoutLogin } from "../../base/hide-login.ts";
 import { CLUSTER_NODES_MAX, NODE_ID_MAX } from "../../base/limits.ts";
@@ -14,7 +14,7 @@ import { NODE_DAYS } from "./certificates.ts";
 import { ADMIN_CONF, PROMETHEUS } from "./client-files.ts";
 import { addressOn, ADMIN, nodeDirectory, type Cluster, type Member } from "./cluster.ts";
 import { CA_STEPS, Deployment } from "./deployment.ts";
-import { Directory } from "./directory.ts";
+import { Directory, shellWord } from "./directory.ts";
 
 type Own = SplitOptions["own"];
 
@@ -73,7 +73,7 @@ export async function runInit(argv: readonly string[]): Promise<string> {
   }
   const lines = await run({
     directory: new Directory(own.get("dir")),
-    hosts: operands.map(hostOf),
+    hosts: operands.map((text, index) => hostOf(text, `HOST ${index + 1}`)),
     own,
   });
   return `${lines.join("\n")}\n`;
@@ -99,8 +99,8 @@ async function create({ directory, hosts, own }: Request): Promise<string[]> {
     "",
     "Then create an application, and the user for monitoring:",
     `  export PAXLOCK_CONFIG=${shellWord(resolve(directory.path(`${ADMIN}/${ADMIN_CONF}`)))}`,
-    `  paxlock app create NAME${own.has("dir") ? ` --dir ${shellWord(directory.path("."))}` : ""}`,
-    `  paxlock call < ${shellWord(directory.path(`${PROMETHEUS}/create-user.txt`))}`,
+    `  paxlock app create NAME${directory.option}`,
+    `  paxlock call < ${directory.shellPath(`${PROMETHEUS}/create-user.txt`)}`,
   ];
 }
 
@@ -186,7 +186,9 @@ async function replaceAuthority({ directory, own }: Request): Promise<string[]> 
     done[step],
     ...installSteps(directory, deployment.cluster.members),
     ...(step === "switch" ? [] : clientSteps(deployment, "ca.pem")),
-    ...(next === undefined ? [] : ["", `Only after all of that, run: paxlock init --ca ${next}`]),
+    ...(next === undefined
+      ? []
+      : ["", `Only after all of that, run: paxlock init --ca ${next}${directory.option}`]),
   ];
 }
 
@@ -194,7 +196,7 @@ function installSteps(directory: Directory, members: readonly Member[], option =
   const steps = members.map((member) => {
     const [name, { host }] = [nodeDirectory(member), member];
     const remote = isIpv6(host) ? `'[${host}]:'` : `${host}:`;
-    return `  scp -r ${shellWord(directory.path(name))} ${remote} && ssh -t ${host} sudo sh ${name}/install.sh${option}`;
+    return `  scp -r ${directory.shellPath(name)} ${remote} && ssh -t ${host} sudo sh ${name}/install.sh${option}`;
   });
   return steps.length === 0 ? [] : ["", "Install each node's directory on its machine:", ...steps];
 }
@@ -207,10 +209,6 @@ function clientSteps({ clients }: Deployment, change: "addresses" | "ca.pem"): s
       ? ["Then restart each agent, because it reads its addresses only at startup."]
       : []),
   ];
-}
-
-function shellWord(text: string): string {
-  return /^[\w./:-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
 
 function numbered(hosts: readonly string[]): Pick<Cluster, "members" | "lastNodeId"> {
@@ -230,6 +228,9 @@ function checked(cluster: Cluster): Cluster {
       `a cluster has at most ${CLUSTER_NODES_MAX} nodes, and ${NODE_ID_MAX} in its lifetime`,
     );
   }
+  const local = members.filter(({ host }) => host === "localhost" || isLoopback(host));
+  if (local[0] !== undefined && local.length < members.length)
+    warn(`warning: nodes on other machines cannot reach ${local[0].host}`);
   if (members.length < 3) warn("warning: a cluster needs three nodes to survive the loss of one");
   return cluster;
 }
@@ -245,7 +246,8 @@ function memberOf({ members }: Cluster, text: string | undefined): Member | unde
   throw new UsageError(`there is no node ${quote(text)}; the nodes are ${known}`);
 }
 
-function hostOf(text: string): string {
+/** `place` names the argument if its text may contain a password. */
+function hostOf(text: string, place: string): string {
   const host = text
     .toLowerCase()
     .replace(/^\[(.*)\]$/, "$1")
@@ -254,8 +256,10 @@ function hostOf(text: string): string {
   const canonical = isIpv6Host ? new URL(`http://[${host}]`).hostname.slice(1, -1) : host;
   const isHost = isIpv6Host || isIpv4(host) || isHostName(host);
   if (isHost && canonical !== "0.0.0.0" && canonical !== "::") return canonical;
+  const name = withoutLogin(text) === text ? quote(text) : place;
+  const hint = text.includes(",") ? "; separate the hosts with spaces" : "";
   throw new UsageError(
-    `${quote(withoutLogin(text))} is not a machine's IP address or host name, without a port`,
+    `${name} is not a machine's IP address or ASCII host name, without a user or port${hint}`,
   );
 }
 
@@ -263,8 +267,9 @@ function extraHosts(own: Own): string[] | undefined {
   return own
     .get("extra-hosts")
     ?.split(",")
+    .map((text) => text.trim())
     .filter((text) => text !== "")
-    .map(hostOf);
+    .map((text, index) => hostOf(text, `host ${index + 1} of --extra-hosts`));
 }
 
 /** The default is random, so that nodes of an earlier cluster at the same addresses cannot take part. */

@@ -189,6 +189,7 @@ paxlock backup unverified --config /etc/paxlock/${NODE_CONF}
 paxlock backup --verify unverified
 newest=paxlock-$(date -u +%Y%m%dT%H%M%SZ).backup
 mv unverified "$newest"
+echo "The backup is $PWD/$newest."
 
 files=0
 kilobytes=0

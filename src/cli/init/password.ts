@@ -21,12 +21,17 @@ export async function password(argv: readonly string[]): Promise<void> {
   // The administrator's copy changes last, so it is the current password only once all the others have it.
   const nodes = user === "default" ? readCluster(directory).members.map(nodeDirectory) : [];
   const own = user === "default" ? ADMIN : user === PROMETHEUS ? PROMETHEUS : appDirectory(user);
+  if (!directory.has(own)) {
+    throw new CommandFailed(
+      `${directory.path(own)} does not exist; the USER must be default, ${PROMETHEUS} or an application in this directory or --dir`,
+    );
+  }
   const current = readPassword(directory, own);
   const dropsOld = options.own.has("drop-old");
   const stale = nodes.find((name) => readPassword(directory, name) !== current);
   if (dropsOld && stale !== undefined) {
     throw new CommandFailed(
-      `${directory.path(stale)} has another password; run paxlock password ${user} again`,
+      `${directory.path(stale)} has another password; run paxlock password ${user}${directory.option} again`,
     );
   }
   const next = dropsOld ? current : newPassword();
@@ -50,6 +55,6 @@ export async function password(argv: readonly string[]): Promise<void> {
   const changed = (nodes.length > 0 ? nodes : [own]).map((name) => directory.path(name));
   process.stdout.write(
     `The user ${user} now also has a new password. Install ${changed.join(", ")} again, and then run:\n` +
-      `  paxlock password ${user} --drop-old\n`,
+      `  paxlock password ${user} --drop-old${directory.option}\n`,
   );
 }

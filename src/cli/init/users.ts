@@ -36,5 +36,5 @@ export async function acceptsPassword(
 }
 
 export function readPassword(directory: Directory, name: string): string {
-  return directory.read(`${name}/password`).replace(/\r?\n$/, "");
+  return directory.read(`${name}/password`).replace(/\n$/, "");
 }
