@@ -67,6 +67,13 @@ async function shareWithOthers(site: Site): Promise<void> {
     await site.run("paxlock app create billing; paxlock tenants"),
     /unchanged[^]* of 7 /,
   );
+  const { stderr } = await site.attempt("paxlock app create stray --dir other --host 10.0.0.1");
+  assert.match(stderr, /knows only one node[^]*move other.app-stray to /);
+  await fails(
+    site,
+    "paxlock app create second\nscp -r app-second 10.0.1.1:\nssh 10.0.1.1 sudo sh app-second/install.sh",
+    `port ${site.agentPort} is in use`,
+  );
 }
 
 async function changePasswords(site: Site): Promise<void> {
@@ -105,8 +112,13 @@ async function replaceMachine(site: Site): Promise<void> {
 
 async function restore(site: Site): Promise<void> {
   const [file = ""] = await site.fireBackupTimer(FIRST);
+  // The backup has neither of these passwords.
+  await site.run(`paxlock password default\n${block("paxlock password")}`);
   await site.run(block("systemctl stop"));
   await site.run(block("--restore").replace("FILE", file).replace("60s", "1s"));
+  await site.run("paxlock password default --drop-old");
+  const { stderr } = await site.attempt("paxlock password billing --drop-old");
+  await site.run(`${stderr.replace(/.*run: /s, "")}paxlock password billing --drop-old`);
   await until(
     "the hold has ended",
     async () => (await site.attempt("paxlock call GET job")).exit?.code === 0,
