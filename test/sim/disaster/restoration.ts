@@ -83,22 +83,8 @@ export class Restoration implements Disaster {
     this.#after(inMs, () => this.#strike());
   }
 
-  /** Uses the newest checkpoint of each group, so the groups are from different times and may disagree about slots. */
   #takeBackup(): ClusterCopy | null {
-    const { cluster } = this;
-    const snapshots: GroupSnapshot[] = [];
-    for (const id of ownGroups(cluster.map)) {
-      const states = cluster.nodes.flatMap(({ disk }) => disk.state(id) ?? []);
-      const [state] = states.sort((a, b) => b.appliedIndex - a.appliedIndex);
-      if (state === undefined) continue;
-      const { appliedIndex, meta } = state;
-      const rows = [...state.rows]
-        .sort(([a], [b]) => a - b)
-        .map(([row, bytes]) => ({ row, bytes }));
-      const wallMs = TRUE_WALL_MS + (cluster.newestOf(id).appliedMs[appliedIndex] ?? 0);
-      snapshots.push({ id, appliedIndex, meta, rows, wallMs: Math.floor(wallMs) });
-    }
-    return this.#copyOf(snapshots);
+    return this.#copyOf(newestCheckpoints(this.cluster));
   }
 
   #readSurvivor({ disk }: SimNode): ClusterCopy | null {
@@ -173,4 +159,19 @@ export class Restoration implements Disaster {
   #after(ms: number, task: () => void): void {
     this.cluster.events.in(Math.max(0, ms) * 1000, task);
   }
+}
+
+/** Returns the newest checkpoint of each group. They are from different times, and may disagree about slots. */
+export function newestCheckpoints(cluster: SimCluster): GroupSnapshot[] {
+  const snapshots: GroupSnapshot[] = [];
+  for (const id of ownGroups(cluster.map)) {
+    const states = cluster.nodes.flatMap(({ disk }) => disk.state(id) ?? []);
+    const [state] = states.sort((a, b) => b.appliedIndex - a.appliedIndex);
+    if (state === undefined) continue;
+    const { appliedIndex, meta } = state;
+    const rows = [...state.rows].sort(([a], [b]) => a - b).map(([row, bytes]) => ({ row, bytes }));
+    const wallMs = TRUE_WALL_MS + (cluster.newestOf(id).appliedMs[appliedIndex] ?? 0);
+    snapshots.push({ id, appliedIndex, meta, rows, wallMs: Math.floor(wallMs) });
+  }
+  return snapshots;
 }
