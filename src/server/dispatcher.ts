@@ -206,8 +206,11 @@ export class Dispatcher {
       // A command that is only a reply has had its effect. EXEC checks its commands when it starts.
       const isChecked = hasChanged && plan.kind !== "reply" && session.lastCommand !== "exec";
       const denial = isChecked ? currentDenial(args, session, this.#port) : null;
+      // A script carries the permissions for its own calls.
+      const current =
+        plan.kind === "script" && hasChanged ? { ...plan, access: session.access?.text } : plan;
       connection.tracked = tracked;
-      if (denial === null) this.#start(plan, args, connection);
+      if (denial === null) this.#start(current, args, connection);
       else connection.reply(denial, args);
       connection.tracked = null;
       // A wait for a ticket also needs the permission for the ticket's key.

@@ -43,6 +43,7 @@ class Stage {
   readonly connection: Connection;
   /** The number of scripts that have reached the router. */
   started = 0;
+  lastOperation: unknown;
   readonly #time = new VirtualNode();
 
   constructor() {
@@ -60,8 +61,9 @@ class Stage {
     const port = fakeServer();
     const rate = (): { name: string; rate: number } => ({ name: "shop", rate: RATE });
     server.traffic.port = { script: () => null, tenants: { ...port.tenants, rate } };
-    const send = (_group: number, _operation: unknown, _method: string, sink: RoutedSink): void => {
+    const send = (_group: number, operation: unknown, _method: string, sink: RoutedSink): void => {
       this.started += 1;
+      this.lastOperation = operation;
       sink.resolve(1);
     };
     const dispatcher = new Dispatcher({
@@ -141,4 +143,13 @@ suite("server/delayed-commands", (test) => {
       assert.match(stage.client.output, isAllowed ? /:1\r\n$/ : /-NOPERM .*\r\n$/);
     });
   }
+
+  test("a delayed script makes its calls with the permissions that its user has when it starts", async () => {
+    const stage = new Stage();
+    await stage.sendScripts(RATE + 1);
+    stage.connection.session.access = { text: "~lock +eval", denial: () => null };
+    await stage.wait(100);
+    assert.is(stage.started, RATE + 1);
+    assert.match(JSON.stringify(stage.lastOperation), '"access":"~lock +eval"');
+  });
 });
