@@ -1,7 +1,7 @@
 /** Keeps every kind of lock of each recipe busy, on keys that are reused, and records what goes wrong. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Redis } from "ioredis";
-import type { Driver } from "../languages/driver.ts";
+import type { Driver, Job } from "../languages/driver.ts";
 import { until } from "../support/until.ts";
 import { attempt, LEASE_MS, nameAtEachNode, newName, type Kind } from "./programs.ts";
 
@@ -115,11 +115,13 @@ export class Workload {
 
   async #playStrictly(lane: Lane): Promise<void> {
     const startMs = performance.now();
-    const { key, endings } = await this.#play(lane);
+    const { key, endings, servedAtMs } = await this.#play(lane);
     // Redisson's fair lock can miss the unlock message.
     const leases = lane.round.includes("fair") ? 2 : 1;
-    if (performance.now() - startMs > 0.9 * leases * LEASE_MS)
-      this.#report(lane, "waited for a lease");
+    const limitMs = startMs + 0.9 * leases * LEASE_MS;
+    if (servedAtMs > limitMs) this.#report(lane, "waited for a lease");
+    else if (performance.now() > limitMs)
+      console.log(`summary: ${lane.name}: Redisson received an unlock message and ignored it`);
     // ShedLock does not wait for a lock.
     if (
       !endings.includes("released") ||
@@ -130,14 +132,21 @@ export class Workload {
     if (!(await this.#isFree(lane, key))) throw new Error("not free after its last unlock");
   }
 
-  async #play(lane: Lane): Promise<{ key: string; endings: string[] }> {
+  /**
+   * A job is served when it ends, or when the writer's unlock message for it reaches the library. Redisson ignores that
+   * message unless the reader's thread is already asleep, also with Redis.
+   */
+  async #play(lane: Lane): Promise<{ key: string; endings: string[]; servedAtMs: number }> {
     const { driver, name, round } = lane;
     const inside: Kind[] = [];
+    const servedAtMs = new Map<Job, number>();
     const jobs = round.map((kind) => ({ kind, ...attempt(driver, kind, name) }));
     const endings = jobs.map(
       async ({ kind, job }) =>
         new Promise<string>((resolve) => {
           driver.listen(job, (event, detail) => {
+            if ((event === "ended" || event === "notified") && !servedAtMs.has(job))
+              servedAtMs.set(job, performance.now());
             if (event === "ended") resolve(detail);
             if (event !== "granted") return;
             inside.push(kind);
@@ -149,7 +158,11 @@ export class Workload {
           });
         }),
     );
-    return { key: jobs[0]?.key ?? "", endings: await Promise.all(endings) };
+    return {
+      key: jobs[0]?.key ?? "",
+      endings: await Promise.all(endings),
+      servedAtMs: Math.max(...servedAtMs.values()),
+    };
   }
 
   async #isFree(lane: Lane, key: string): Promise<boolean> {

@@ -1,14 +1,23 @@
+import io.netty.bootstrap.Bootstrap;
+import io.netty.buffer.ByteBuf;
+import io.netty.channel.Channel;
+import io.netty.channel.ChannelHandlerContext;
+import io.netty.channel.ChannelInboundHandlerAdapter;
 import java.net.URI;
+import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.Scanner;
 import java.util.concurrent.Callable;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.Lock;
 import java.util.function.Function;
+import java.util.regex.Pattern;
 import net.javacrumbs.shedlock.core.LockConfiguration;
 import net.javacrumbs.shedlock.core.LockProvider;
 import net.javacrumbs.shedlock.core.SimpleLock;
@@ -16,6 +25,7 @@ import net.javacrumbs.shedlock.provider.redis.spring.RedisLockProvider;
 import org.redisson.Redisson;
 import org.redisson.api.RScript;
 import org.redisson.api.RedissonClient;
+import org.redisson.client.NettyHook;
 import org.redisson.config.Config;
 import org.springframework.dao.DataAccessException;
 import org.springframework.data.redis.connection.RedisStandaloneConfiguration;
@@ -28,6 +38,29 @@ public class Driver {
   private static final Duration LEASE = Duration.ofSeconds(10);
   /** With an agent, the clients have default settings, apart from the lease, and no error is expected. */
   private static final String AGENT_URL = System.getenv("LOCK_URL");
+
+  /** The key of each job that waits for a read lock. */
+  private static final Map<String, String> READERS = new ConcurrentHashMap<>();
+
+  /** Reports a waiting reader as notified when the message of a write unlock reaches Redisson's socket. */
+  static class UnlockObserver implements NettyHook {
+    private static final Pattern MESSAGE = Pattern.compile("redisson_rwlock:\\{([^}]+)}\r\n\\$1\r\n1\r\n");
+
+    public void afterBoostrapInitialization(Bootstrap bootstrap) {}
+
+    public void afterChannelInitialization(Channel channel) {
+      channel.pipeline().addFirst(new ChannelInboundHandlerAdapter() {
+        public void channelRead(ChannelHandlerContext context, Object bytes) {
+          for (var found = MESSAGE.matcher(((ByteBuf) bytes).toString(StandardCharsets.ISO_8859_1)); found.find(); ) {
+            READERS.forEach((job, key) -> {
+              if (key.equals(found.group(1))) System.out.println(job + " notified");
+            });
+          }
+          context.fireChannelRead(bytes);
+        }
+      });
+    }
+  }
 
   interface Library {
     void hold(String key, String kind, Runnable granted, CountDownLatch release) throws Exception;
@@ -115,7 +148,7 @@ public class Driver {
   }
 
   static RedissonClient redissonAtAgent() {
-    var config = new Config().setLockWatchdogTimeout(LEASE.toMillis());
+    var config = new Config().setLockWatchdogTimeout(LEASE.toMillis()).setNettyHook(new UnlockObserver());
     config.useSingleServer().setAddress(AGENT_URL);
     return Redisson.create(config);
   }
@@ -138,8 +171,13 @@ public class Driver {
   }
 
   static void run(Library library, String job, String[] lock, CountDownLatch release) {
+    if (lock[1].equals("read")) READERS.put(job, lock[0]);
+    Runnable granted = () -> {
+      READERS.remove(job);
+      System.out.println(job + " granted");
+    };
     try {
-      library.hold(lock[0], lock[1], () -> System.out.println(job + " granted"), release);
+      library.hold(lock[0], lock[1], granted, release);
       System.out.println(job + " ended released");
     } catch (Exception error) {
       System.out.println(job + " ended " + error);
