@@ -159,9 +159,12 @@ export class AbandonRound {
     let previous: Survey | null = null;
     for (let pass = 1; ; pass += 1) {
       const survey = yield* this.#sealAll();
+      // Below the level of receipts, a group would run the requests again that agents have sent to the lost one [S1].
+      const hasReceipts = this.#context.group(0).summary.level >= FEATURES.receipts;
+      const leastLevel = hasReceipts ? FEATURES.receipts : FEATURES.abandon;
       const isAtRest = [...survey.values()].every(
         ({ outgoing, level }) =>
-          level >= FEATURES.abandon && (outgoing === null || !survey.has(outgoing.to)),
+          level >= leastLevel && (outgoing === null || !survey.has(outgoing.to)),
       );
       const isSame = [...survey].every(
         ([id, { version }]) => previous?.get(id)?.version === version,
