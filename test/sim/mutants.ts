@@ -1777,6 +1777,13 @@ export const MUTANTS: readonly Mutant[] = [
     flags: AGENTS,
   },
   {
+    title: "an agent resumes its streams in a restored cluster [S1]",
+    file: "agent/links.ts",
+    find: "this.#owner.clusterChanged();",
+    replace: "",
+    flags: ["--agents=restore", "--reads=quorum"],
+  },
+  {
     title: "an agent never becomes more patient",
     file: "agent/judge.ts",
     find: "Math.min(2 * this.#factor, PATIENCE_FACTOR_MAX)",

@@ -27,6 +27,7 @@ import type { Command, Result } from "./connection.ts";
 import { AppConnection } from "./connection.ts";
 import { isFailure, Ledger } from "./ledger.ts";
 import { inject, SILENT_FAULTS } from "./node-faults.ts";
+import { destroyCluster, startBackup, startRestore } from "./restore.ts";
 import type { ChaosFault, Theme } from "./scenario.ts";
 import { CHAOS_FAULTS, drawShape, drawTheme, NODE_FAULTS } from "./scenario.ts";
 import { LEAVING_NODES, startSplit } from "./split.ts";
@@ -63,7 +64,7 @@ export class AgentRun implements AppWorld {
   readonly #options: RunOptions;
   readonly #theme: Theme;
   readonly #random: Prng;
-  readonly #cluster: SimCluster;
+  #cluster: SimCluster;
   readonly #wires: Wires;
   readonly #frontEnds = new Map<NodeId, FrontEnd>();
   readonly #hosts: Host[] = [];
@@ -90,20 +91,11 @@ export class AgentRun implements AppWorld {
       ({ id, name }) => !options.without.has(id) && !name.startsWith("stall"),
     );
     this.#wires = new Wires(this.events, root.split("wires"));
-    this.#cluster = new SimCluster(this, this.swarm, root.split("cluster"), {
-      keys: KEYS,
-      timings: DEFAULT_TIMINGS,
-    });
-    this.#cluster.frontEnd = (node) => {
-      const frontEnd = new FrontEnd(node, this.swarm, 0);
-      this.#frontEnds.set(node.id, frontEnd);
-      return frontEnd;
-    };
+    this.#cluster = this.#createCluster(root.split("cluster"), "sim-0", false);
   }
 
   run(): Tally {
-    const cluster = this.#cluster;
-    cluster.start();
+    this.#cluster.start();
     this.#until(() => this.#unreadiness());
     for (let index = 0; index < this.swarm.clients; index += 1) this.#startAgent(index);
     this.#until(() =>
@@ -111,7 +103,7 @@ export class AgentRun implements AppWorld {
     );
     this.#createTenant();
     this.#startApplications();
-    if (this.swarm.moves) cluster.operator.start();
+    if (this.swarm.moves) this.#cluster.operator.start();
     this.#pass(this.#random.between(300, 1_300));
     const scenes = {
       single: () => this.#failOnce(),
@@ -119,9 +111,10 @@ export class AgentRun implements AppWorld {
       overload: () => this.#overload(),
       chaos: () => this.#chaos(),
       split: () => this.#split(),
+      restore: () => this.#restore(),
     };
     scenes[this.#theme]();
-    cluster.operator.stop();
+    this.#cluster.operator.stop();
     this.#finish();
     this.tally.add("events", this.events.ran);
     return this.tally;
@@ -136,7 +129,7 @@ export class AgentRun implements AppWorld {
   }
 
   disturbed(what: string): void {
-    if (this.#theme !== "chaos" && this.#theme !== "split")
+    if (!["chaos", "split", "restore"].includes(this.#theme))
       throw new NotAlive(`a single fault is invisible: ${what}`);
   }
 
@@ -151,6 +144,22 @@ export class AgentRun implements AppWorld {
   log(text: () => string): void {
     if (this.#options.trace === "off") return;
     this.#options.write(`${this.events.nowMs.toFixed(3).padStart(12)} ${text()}`);
+  }
+
+  /** Its nodes take over the addresses of any earlier cluster when they start. */
+  #createCluster(random: Prng, name: string, awaitsRestore: boolean): SimCluster {
+    const cluster = new SimCluster(this, this.swarm, random, {
+      keys: KEYS,
+      name,
+      timings: DEFAULT_TIMINGS,
+    });
+    cluster.frontEnd = (node) => {
+      const frontEnd = new FrontEnd(node, this.swarm, 0);
+      Object.assign(frontEnd.coreOptions, { awaitsRestore });
+      this.#frontEnds.set(node.id, frontEnd);
+      return frontEnd;
+    };
+    return cluster;
   }
 
   #failOnce(): void {
@@ -221,6 +230,33 @@ export class AgentRun implements AppWorld {
     if (this.#random.chance(1, 2)) this.#chaos();
     this.#until(unrest);
     this.#pass(2_000);
+  }
+
+  /** The checkers of the first applications do not expect lost writes, so new ones start with the loss. */
+  #restore(): void {
+    const random = this.#random.split("restore");
+    const lost = this.#cluster;
+    const backup = startBackup(lost);
+    this.#until(() => (backup() === null ? "the backup is incomplete" : null));
+    const copy = present(backup(), "the backup is complete");
+    this.#pass(random.between(0, 500));
+    const { goneAtMs, evidentMs } = destroyCluster(lost, this.#wires, random);
+    this.#note(`the cluster is lost, and its last node stops at ${Math.round(goneAtMs)}`);
+    const orphans = [...this.#applications];
+    for (const application of orphans) application.orphan(goneAtMs);
+    this.#startApplications();
+    this.#pass(evidentMs + random.pick([0, 2_000]));
+    this.#cluster = this.#createCluster(random.split("cluster"), "sim-1", true);
+    this.#cluster.start();
+    this.#until(startRestore(this.#cluster, random, copy));
+    this.#note("the restore is complete");
+    this.#pass(Math.max(0, goneAtMs - this.events.nowMs));
+    this.#until(() => {
+      const late = orphans.find(({ isOver }) => !isOver);
+      return late === undefined ? null : `${late.name} is still connected`;
+    });
+    this.#applications.splice(0, orphans.length);
+    this.#pass(this.swarm.ticks);
   }
 
   #finish(): void {

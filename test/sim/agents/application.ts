@@ -4,6 +4,7 @@ import type { Prng } from "../../../src/base/prng.ts";
 import { READ_LOST } from "../../../src/group/error-replies.ts";
 import { MOVED, OVERTAKEN } from "../../../src/machine/error-replies.ts";
 import { isErrorReply } from "../../../src/resp/reply-parser.ts";
+import { Violation } from "../checkers/checker.ts";
 import type { EventQueue } from "../event-queue.ts";
 import type { SimProcess } from "../host/process.ts";
 import type { Tally } from "../tally.ts";
@@ -61,6 +62,8 @@ export class Application implements ConnectionOwner {
   readonly random: Prng;
   readonly ledger: Ledger;
   state: "working" | "finished" | "audited" = "working";
+  /** The time from which no node of the application's cluster is left. */
+  #orphanedAtMs = Infinity;
   /** The first command that has no reply yet. */
   awaited: Command | undefined;
   readonly #parts: AppParts;
@@ -84,6 +87,17 @@ export class Application implements ConnectionOwner {
     return this.world.events.nowMs;
   }
 
+  /** True once the agent has closed the last connection of an application whose cluster is lost. */
+  get isOver(): boolean {
+    return this.#orphanedAtMs < Infinity && this.#connection?.isClosed !== false;
+  }
+
+  /** The application opens no further connection, and nothing may arrive on its present one after `goneAtMs`. */
+  orphan(goneAtMs: number): void {
+    this.#orphanedAtMs = goneAtMs;
+    if (this.#connection?.isUsed === false) this.#connection.close();
+  }
+
   /** Returns a text that no application has used before. */
   unique(): string {
     this.#count += 1;
@@ -92,6 +106,7 @@ export class Application implements ConnectionOwner {
 
   message(subscription: string, text: string): void {
     this.world.log(() => `${this.name} hears ${text} on ${subscription}`);
+    this.#checkCluster(text);
     this.#workload.message?.(subscription, text);
   }
 
@@ -128,6 +143,7 @@ export class Application implements ConnectionOwner {
   }
 
   #continue(given: readonly Result[]): void {
+    if (this.isOver) return;
     const { value: step, done } = this.#steps.next(given);
     if (done === true) return;
     if (typeof step === "number") {
@@ -146,6 +162,7 @@ export class Application implements ConnectionOwner {
       this.awaited = undefined;
       world.log(() => `${name} gets ${JSON.stringify(results).slice(0, 400)}`);
       world.tally.add("agent replies", results.length);
+      if (results.at(-1) !== undefined) this.#checkCluster(`a reply to ${shown()}`);
       if (this.#workload.isPinned !== true) {
         const waitedMs = this.nowMs - sentAtMs - (this.#workload.blocksMs ?? 0);
         world.waited(waitedMs, () => `${name} for ${shown()}`);
@@ -153,6 +170,14 @@ export class Application implements ConnectionOwner {
       }
       this.#continue(results);
     });
+  }
+
+  #checkCluster(received: string): void {
+    if (this.nowMs > this.#orphanedAtMs)
+      throw new Violation(
+        "a connection never changes its cluster [S1]",
+        `${this.name} got ${received}`,
+      );
   }
 
   #noteError(result: Result, [command, ...later]: readonly Command[]): void {

@@ -31,6 +31,7 @@ const BUFFER_BYTES = 16 * 1024;
 
 export class AppConnection {
   isClosed = false;
+  isUsed = false;
   readonly #owner: ConnectionOwner;
   readonly #process: SimProcess;
   readonly #random: Prng;
@@ -65,6 +66,7 @@ export class AppConnection {
 
   /** Like many libraries, the application writes its whole pipeline before it reads. */
   send(commands: readonly Command[], done: Batch["done"]): void {
+    this.isUsed = true;
     this.#batch = { size: commands.length, results: [], done };
     for (const args of commands)
       this.#unsent += `*${args.length}\r\n${args.map((text) => `$${text.length}\r\n${text}\r\n`).join("")}`;

@@ -13,6 +13,7 @@ import type { Swarm } from "../swarm.ts";
  * - `overload`: all nodes keep stalling, but none fails. The agents must not keep moving.
  * - `chaos`: faults overlap. Connections may close and get errors, but every reply must be true.
  * - `split`: the tenant leaves with three nodes, while nodes fail. The same holds.
+ * - `restore`: a new cluster is restored at the addresses of a lost one. No connection may continue there.
  */
 export type Theme = Exclude<NonNullable<Swarm["agents"]>, "any">;
 
@@ -43,6 +44,7 @@ const WITH_SPLIT: Partial<Swarm> = {
 };
 
 export function drawTheme(random: Prng): Theme {
+  if (random.split("restore").chance(1, 20)) return "restore";
   if (random.chance(1, 30)) return "split";
   if (random.chance(1, 8)) return random.pick(["rolling", "overload"] as const);
   return random.pick(["single", "chaos"] as const);

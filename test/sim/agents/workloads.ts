@@ -11,7 +11,7 @@ else
     return 0
 end`;
 
-const LEASE_MS = 3_000;
+export const LEASE_MS = 3_000;
 
 /** Covers the drift of the nodes' clocks. */
 const LEASE_MARGIN_MS = 20;
