@@ -28,6 +28,8 @@ interface Target<Stream extends LinkedStream> {
   failedAtMs: Millis;
   /** Varies the delay of the next dial, so that the agents of a restarted node do not all return at once. */
   jitter: number;
+  /** The cluster that the node has last named. */
+  cluster: string | null;
   /** The problem that was last reported. */
   problem: string | null;
   /** True if the node last replied that it has no links. */
@@ -55,8 +57,8 @@ export class Links<Stream extends LinkedStream> {
   #hasHadReceipts = false;
   /** The clusters that have answered while {@link #cluster} was ready. They are never used. */
   readonly #foreign = new Set<string>();
-  /** The clusters that a node of {@link #cluster} has become part of. */
-  readonly #splitOff = new Set<string>();
+  /** The clusters that a node of {@link #cluster} has become part of, and when that last happened. */
+  readonly #splitOff = new Map<string, Millis>();
 
   constructor(addresses: readonly string[], ports: AgentPorts, owner: LinksOwner<Stream>) {
     this.#ports = ports;
@@ -68,7 +70,7 @@ export class Links<Stream extends LinkedStream> {
       .sort((one, other) => one.rank - other.rank)
       .map(({ address }) => ({
         ...{ address, link: null, failures: 0, failedAtMs: -Infinity, jitter: 1 },
-        ...{ problem: null, isOlderRelease: false },
+        ...{ cluster: null, problem: null, isOlderRelease: false },
       }));
   }
 
@@ -179,20 +181,11 @@ export class Links<Stream extends LinkedStream> {
     if (previous?.cluster !== this.#cluster && cluster !== this.#cluster && state !== "ready")
       return;
     const own = (this.#cluster ??= cluster);
+    target.cluster = cluster;
     if (cluster !== own) {
-      const states = this.#targets.flatMap(({ link: other }) =>
-        other?.status?.cluster === own ? [other.status.state] : [],
-      );
-      // A split gives its leaving nodes a new ID, one after another.
       const hasSplit = previous?.cluster === own;
-      if (hasSplit) this.#splitOff.add(cluster);
-      // A survivor of a lost cluster may still be running when its successor is restored.
-      else if (states.includes("ready") && !this.#splitOff.has(cluster)) this.#foreign.add(cluster);
-      const isGone = link.heardAtMs - this.#clusterHeardAtMs >= AGENT_PATIENCE_MS;
-      const follows =
-        states.length === 0 &&
-        (this.#splitOff.has(cluster) || (isGone && !this.#foreign.has(cluster)));
-      if (!follows) {
+      if (hasSplit) this.#splitOff.set(cluster, link.heardAtMs);
+      if (!this.#follows(cluster, link.heardAtMs)) {
         const problem = `it belongs to cluster ${cluster}, but this agent uses cluster ${own}`;
         if (hasSplit) link.fail(problem);
         else this.#report(target, problem);
@@ -205,6 +198,25 @@ export class Links<Stream extends LinkedStream> {
     this.#clusterHeardAtMs = link.heardAtMs;
     this.#hasHadReceipts ||= link.status?.hasReceipts === true;
     target.problem = null;
+  }
+
+  /** Decides whether the agent leaves its cluster for another, of which a node has just answered. */
+  #follows(cluster: string, nowMs: Millis): boolean {
+    const ownStates = this.#targets.flatMap(({ link }) =>
+      link?.status?.cluster === this.#cluster ? [link.status.state] : [],
+    );
+    const splitAtMs = this.#splitOff.get(cluster);
+    // A split gives its leaving nodes a new ID, one after another.
+    const isSplitting = nowMs - (splitAtMs ?? -Infinity) < AGENT_PATIENCE_MS;
+    if (ownStates.includes("ready") && !isSplitting) this.#foreign.add(cluster);
+    // A survivor of a lost cluster may still be running when its successor is restored.
+    if (ownStates.length > 0) return false;
+    const isReplaced =
+      nowMs - this.#clusterHeardAtMs >= AGENT_PATIENCE_MS && !this.#foreign.has(cluster);
+    if (splitAtMs === undefined) return isReplaced;
+    // After a split both clusters live, and an address that has not answered yet may belong to the old one.
+    const listed = this.#targets.filter((target) => target.cluster === cluster).length;
+    return listed === this.#targets.length || (isReplaced && 2 * listed > this.#targets.length);
   }
 
   #report(target: Target<Stream>, problem: string): void {

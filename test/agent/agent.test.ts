@@ -236,6 +236,40 @@ suite("agent: clusters", (test) => {
     assert.equal([client.received, leaving.opened.length], ["ab", 1]);
   });
 
+  /** Splits off the nodes to which the agent has links, and `further` others. */
+  function splitOffLinked(size: number, further: number) {
+    const { cluster, agent } = started(undefined, size);
+    const staying = cluster.nodes.filter(({ isConnected }) => !isConnected).slice(further);
+    for (const node of cluster.nodes) if (!staying.includes(node)) node.become({ cluster: "two" });
+    return { cluster, agent, staying };
+  }
+
+  test("a split that takes all linked nodes does not take an agent that lists others", () => {
+    const { cluster, agent, staying } = splitOffLinked(9, 3);
+    cluster.pass(3 * AGENT_PATIENCE_MS);
+    assert.ok(staying.includes(agent.node));
+
+    for (const node of staying) node.kill();
+    cluster.pass(3 * AGENT_PATIENCE_MS);
+    assert.not(kinds(agent).includes("cluster-changed"));
+  });
+
+  test("an agent does not follow a split while half of its addresses are unreachable", () => {
+    const { cluster, agent, staying } = splitOffLinked(6, 0);
+    for (const node of staying) node.kill();
+    cluster.pass(3 * AGENT_PATIENCE_MS);
+
+    assert.not(kinds(agent).includes("cluster-changed"));
+  });
+
+  test("the agent follows a split that takes all its nodes while one of them is down", () => {
+    const { cluster, agent } = splitOffLinked(3, 0);
+    cluster.nodes[0]?.kill();
+    cluster.pass(AGENT_PATIENCE_MS + 3_000);
+
+    assert.ok(kinds(agent).includes("cluster-changed"));
+  });
+
   test("the agent follows a split that takes all its nodes, and closes its connections", () => {
     const { cluster, agent, client } = started();
     for (const node of cluster.nodes) {

@@ -35,10 +35,16 @@ export class FakeNode {
   /** What has arrived outside of links. */
   relayed = "";
   readonly #resets = new Set<() => void>();
+  /** The connections that their agent has not closed. */
+  readonly #open = new Set<PipeEvents>();
 
   constructor(address: string, events: EventQueue) {
     this.address = address;
     this.process = new SimProcess(events, { turnUs: 0 }, ignore);
+  }
+
+  get isConnected(): boolean {
+    return this.#open.size > 0;
   }
 
   become(status: Partial<FakeNode["status"]>): void {
@@ -63,7 +69,10 @@ export class FakeNode {
       this.#resets.delete(reset);
       down(() => events.failed("the connection was reset"));
     };
-    const close = (): void => void (isOpen = false);
+    const close = (): void => {
+      isOpen = false;
+      this.#open.delete(events);
+    };
     const reply = (bytes: Uint8Array): void => down(() => events.data(bytes));
     let received = (bytes: Uint8Array): void => {
       const text = textOf(bytes);
@@ -71,6 +80,7 @@ export class FakeNode {
       else reply(Buffer.from(this.#plainReply(text), "latin1"));
     };
     this.#resets.add(reset);
+    this.#open.add(events);
     if (!this.isUp) reset();
     return {
       write: (bytes) => (up(() => received(bytes)), true),
