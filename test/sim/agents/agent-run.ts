@@ -167,7 +167,13 @@ export class AgentRun implements AppWorld {
     const leads = victim.core?.replica.groups.some(({ isLeader }) => isLeader) === true;
     // A slot move or a new group can make the victim a leader at this very moment.
     const needsElection = SILENT_FAULTS.has(fault) && (leads || this.swarm.moves);
-    this.#pauseMsMax = PAUSE_MS_MAX[needsElection ? "election" : "usual"];
+    // Replacing the silent source of a remote group's events also takes a lease period.
+    const mayServeEvents = SILENT_FAULTS.has(fault) && this.swarm.placement !== "off";
+    const hasNewGroup = this.#cluster.nodes.some(({ core }) =>
+      core?.groups.some(({ summary }) => summary.leader === 0),
+    );
+    const isSlow = needsElection || mayServeEvents || hasNewGroup;
+    this.#pauseMsMax = PAUSE_MS_MAX[isSlow ? "election" : "usual"];
     const forMs = this.#random.pick([150, 400, 1_000, 2_500, 7_000]);
     this.#inject(fault, victim, forMs);
     for (let ms = 0; ms < forMs + 1_000; ms += STEP_MS) {
