@@ -11,13 +11,12 @@ import { execFileSync } from "node:child_process";
 import { cpSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
 import { FEATURES } from "../../src/machine/feature-level.ts";
 import { beginMove } from "../support/moves.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import type { Paxlock } from "../support/paxlock-process.ts";
-import { withPaxlock } from "../support/paxlock-process.ts";
+import { paxlockCommand, withPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import type { RespClient } from "../support/resp-client.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
@@ -37,6 +36,8 @@ const level = Number(levelText);
 if (commit === "" || !(level >= 2))
   throw new Error("usage: record-directories.ts COMMIT FEATURE-LEVEL [NAME]");
 const root = await releasedBuild(commit);
+// A released build has no `tsx`, so its nodes cannot run from the sources.
+process.env["PAXLOCK_TEST_BUILT"] = "1";
 
 /** Takes and releases locks until the connection breaks. */
 async function churn(client: RespClient, owner: string): Promise<void> {
@@ -74,9 +75,9 @@ async function replayOfCommit(directory: string): ReturnType<typeof replay> {
 }
 
 function saveBackup(name: string, port: number): void {
-  const main = fileURLToPath(new URL("dist/cli/main.js", root));
-  const file = join(FOLDERS, `${name}.backup`);
-  execFileSync(process.execPath, [main, "backup", file, "--port", String(port)]);
+  const words = ["backup", join(FOLDERS, `${name}.backup`), "--port", String(port)];
+  const { command, args, env } = paxlockCommand(words, {}, undefined, root);
+  execFileSync(command, args, { env });
 }
 
 async function save(name: string, directory: string, queries: readonly Query[]): Promise<void> {
