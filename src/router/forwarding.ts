@@ -35,6 +35,8 @@ import type { InFlightLimit } from "../group/in-flight-limit.ts";
 import type { KeyWitness } from "../group/key-witness.ts";
 import { NO_OP } from "../group/no-op.ts";
 import type { ForwardPort, ForwardRequest, ForwardVisitor, SentRequest } from "../group/ports.ts";
+import type { OrderedRequest } from "./early-answer-order.ts";
+import { EarlyAnswerOrder } from "./early-answer-order.ts";
 import type { ClientContext, Lane } from "./lane.ts";
 import { UnconfirmedAnswers } from "./unconfirmed-answers.ts";
 
@@ -45,7 +47,7 @@ const RESEND_FACTOR_MAX = 4;
  * A request in the forward queue. If this node becomes the leader, the object also receives the reply from the
  * local replica.
  */
-class PendingForward implements SentRequest {
+class PendingForward implements SentRequest, OrderedRequest {
   readonly #operation: Operation;
   #isCancelled = false;
   readonly read: boolean;
@@ -62,7 +64,6 @@ class PendingForward implements SentRequest {
   attempts = 0;
   /** The latest attempt that was rejected. */
   refusedAttempt = 0;
-  /** The connection of a read that is counted in `ForwardQueue.#passedReads`. */
   passedLane: Lane | null = null;
   readonly #queue: ForwardQueue;
   readonly #sink: ReplySink;
@@ -150,10 +151,7 @@ export class ForwardQueue implements ForwardPort {
    */
   readonly #witnesses = new Map<number, KeyWitness>();
   readonly #unconfirmed = new UnconfirmedAnswers();
-  /** Every unanswered request below this sequence number is a client's read, which early answers may pass. */
-  #passedBelow = 1;
-  /** The number of those reads for each connection. */
-  readonly #passedReads = new WeakMap<Lane, number>();
+  readonly #earlyOrder = new EarlyAnswerOrder(this.#sent);
   #nextSequence = 1;
   /**
    * The highest sequence number of a completed write, and the highest of a write that may have run before the
@@ -293,34 +291,12 @@ export class ForwardQueue implements ForwardPort {
   answerInOrder(sequence: number, reply: Reply): boolean {
     const item = this.#sent.get(sequence);
     if (item === undefined) return true;
-    if (sequence !== this.#floor && !this.#passReads(item)) return false;
+    if (!this.#earlyOrder.mayAnswer(item, this.#floor)) return false;
     this.#progressTick = this.#context.tick;
     this.#silences = 0;
     this.#unconfirmed.add(item.context, { sequence, tick: this.#context.tick });
     this.#answered(item, reply, item.attempts);
     return true;
-  }
-
-  /**
-   * Returns true if only reads of other connections are unanswered before this write. They are concurrent with it, so
-   * either reply may come first. Behind a read of its own connection, a grant would age unnoticed in the reply queue.
-   */
-  #passReads(write: PendingForward): boolean {
-    this.#passedBelow = Math.max(this.#passedBelow, this.#floor);
-    for (; this.#passedBelow < write.sequence; this.#passedBelow += 1) {
-      const earlier = this.#sent.get(this.#passedBelow);
-      if (earlier === undefined) continue;
-      const reader = earlier.context?.lane;
-      if (!earlier.read || reader === undefined) return false;
-      earlier.passedLane = reader;
-      this.#countPassedReads(reader, 1);
-    }
-    const writer = write.context?.lane;
-    return writer !== undefined && (this.#passedReads.get(writer) ?? 0) === 0;
-  }
-
-  #countPassedReads(lane: Lane, change: 1 | -1): void {
-    this.#passedReads.set(lane, (this.#passedReads.get(lane) ?? 0) + change);
   }
 
   #answered(item: PendingForward, reply: Reply, attempt: number): void {
@@ -349,7 +325,7 @@ export class ForwardQueue implements ForwardPort {
   settle(item: PendingForward, reply: Reply): void {
     if (this.#sent.get(item.sequence) !== item) return;
     this.#sent.delete(item.sequence);
-    if (item.passedLane !== null) this.#countPassedReads(item.passedLane, -1);
+    this.#earlyOrder.answered(item);
     while (this.#floor < this.#nextSequence && !this.#sent.has(this.#floor)) this.#floor += 1;
     if (!item.read) this.#settledWrite = Math.max(this.#settledWrite, item.sequence);
     if (item.isDoubtfulWrite) this.#markDoubtful(item.sequence);

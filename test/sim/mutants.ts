@@ -325,14 +325,14 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "an answer after a shared vote passes a read of its own connection",
-    file: "router/forwarding.ts",
+    file: "router/early-answer-order.ts",
     find: " && (this.#passedReads.get(writer) ?? 0) === 0;",
     replace: ";",
     scenario: { file: "replica/early-answers.test.ts", title: "of its own connection" },
   },
   {
     title: "an answer after a shared vote passes a write",
-    file: "router/forwarding.ts",
+    file: "router/early-answer-order.ts",
     find: "!earlier.read || ",
     replace: "",
     scenario: { file: "replica/early-answers.test.ts", title: "passes no write" },

@@ -1,0 +1,53 @@
+/**
+ * Decides whether a follower may answer a forwarded write from its own log, ahead of earlier requests.
+ *
+ * An early answer may pass only the reads of other connections. They are concurrent with the write, so either reply may
+ * come first. Behind a read of its own connection, a grant would age unnoticed in the reply queue.
+ */
+import type { SequenceMap } from "../base/sequence-map.ts";
+import type { ClientContext, Lane } from "./lane.ts";
+
+export interface OrderedRequest {
+  readonly sequence: number;
+  readonly read: boolean;
+  readonly context: ClientContext | undefined;
+  /** The connection of a read that early answers may pass. Only {@link EarlyAnswerOrder} sets it. */
+  passedLane: Lane | null;
+}
+
+export class EarlyAnswerOrder {
+  readonly #unanswered: Pick<SequenceMap<OrderedRequest>, "get">;
+  /** Every unanswered request below this sequence number is a client's read. */
+  #passedBelow = 1;
+  /** The number of those reads for each connection. */
+  readonly #passedReads = new WeakMap<Lane, number>();
+
+  constructor(unanswered: Pick<SequenceMap<OrderedRequest>, "get">) {
+    this.#unanswered = unanswered;
+  }
+
+  /** `floor` is the lowest sequence number without a reply. */
+  mayAnswer(write: OrderedRequest, floor: number): boolean {
+    if (write.sequence === floor) return true;
+    this.#passedBelow = Math.max(this.#passedBelow, floor);
+    for (; this.#passedBelow < write.sequence; this.#passedBelow += 1) {
+      const earlier = this.#unanswered.get(this.#passedBelow);
+      if (earlier === undefined) continue;
+      const reader = earlier.context?.lane;
+      if (!earlier.read || reader === undefined) return false;
+      earlier.passedLane = reader;
+      this.#countPassedReads(reader, 1);
+    }
+    const writer = write.context?.lane;
+    return writer !== undefined && (this.#passedReads.get(writer) ?? 0) === 0;
+  }
+
+  /** Call this once for each request that gets its reply. */
+  answered({ passedLane }: OrderedRequest): void {
+    if (passedLane !== null) this.#countPassedReads(passedLane, -1);
+  }
+
+  #countPassedReads(lane: Lane, change: 1 | -1): void {
+    this.#passedReads.set(lane, (this.#passedReads.get(lane) ?? 0) + change);
+  }
+}
