@@ -104,6 +104,33 @@ suite(
       );
     });
 
+    test("the first burst of large reads or new scripts holds up no other flow", () => {
+      simulate(
+        "burst",
+        (random, index) => [
+          {
+            flow: 0,
+            clients: 200,
+            workMs: random.pick([5, 30, 80]),
+            isRead: index % 2 === 0,
+            fromMs: SETTLED_MS + 100,
+          },
+          light(1),
+        ],
+        () => undefined,
+      );
+    });
+
+    test("a slow disk or network does not limit flows that leave the log idle", () => {
+      const loads = [0, 1, 2].map((flow) => ({ flow, clients: 12, workMs: 2 }));
+      const run = new QueueRun({ nodes: 3, roundTripMs: 500, durationMs: 6_000, loads }, "slow");
+      const waits = run.sent.flatMap(({ sentMs, startedMs }) =>
+        sentMs > SETTLED_MS && startedMs < Infinity ? startedMs - sentMs : [],
+      );
+      assert.ok(waits.length > 100);
+      assert.ok(Math.max(...waits) < 100, `a command waited ${Math.max(...waits)} ms to start`);
+    });
+
     test("commands that wait for a failed group hold up no other flow", () => {
       simulate(
         "stuck",

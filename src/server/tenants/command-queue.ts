@@ -2,7 +2,7 @@
  * Decides when this node starts each command.
  *
  * The log runs commands in arrival order, so the node keeps only a few milliseconds of estimated work unanswered, and
- * further commands wait in a {@link FairQueue}. Long commands and new scripts have queues of their own, so that they
+ * further commands wait in a {@link FairQueue}. Long commands and new kinds have queues of their own, so that they
  * never delay the start of a short command. A queue cannot interrupt a long command, so while other flows are active,
  * the flow pauses after each one. A wrong estimate changes only the order.
  */
@@ -17,7 +17,10 @@ import { FIRST_RUN, NEGLIGIBLE_MS } from "./measured-work.ts";
 /** The unanswered work per queue while several flows are active. A command with more work is long. */
 export const SHARED_WINDOW_MS: Millis = 10;
 
-/** The same for a flow that is alone. It keeps the groups busy, and limits the first wait of a flow that joins. */
+/** The window of short commands grows by this part of the time that replies take, which a slow disk can make long. */
+const LATENCY_PART = 1 / 20;
+
+/** The window of a flow that is alone. It keeps the groups busy, and limits the first wait of a flow that joins. */
 export const ALONE_WINDOW_MS: Millis = 100;
 
 /** A flow may have this much unanswered work even in a full window, whose commands may be waiting for a failed group. */
@@ -33,8 +36,8 @@ export const PAUSE_MS_MAX: Millis = 2_000;
 /** The work of the simplest command. */
 export const COMMAND_MS: Millis = 0.01;
 
-/** A new script counts as long until it has run. */
-const NEW_SCRIPT_MS: Millis = 1.2 * SHARED_WINDOW_MS;
+/** A heavy command counts as long until the flow has run one of its kind. */
+const NEW_KIND_MS: Millis = 1.2 * SHARED_WINDOW_MS;
 
 /** The size of a request or reply that a group takes a millisecond to copy, send and store. */
 const BYTES_PER_MS = 64 * 1024;
@@ -48,7 +51,9 @@ export interface Command {
   readonly db: number;
   /** Commands of one kind are expected to take similar work; see `workKind`. */
   readonly kind: string;
-  /** True for a script or transaction. */
+  /** True if the request does not show the work; see `isHeavy`. */
+  readonly isHeavy: boolean;
+  /** True for a script or transaction, which is also heavy. */
   readonly isScript: boolean;
   readonly bytes: number;
 }
@@ -104,6 +109,8 @@ export class CommandQueue {
   readonly #running = new Set<Running>();
   /** These still count until the event loop iteration ends, which also limits the commands that reply at once. */
   #finished: Running[] = [];
+  /** How long the latest short command took. */
+  #latencyMs = 0;
   #isDeferred = false;
   #hasTimer = false;
 
@@ -150,15 +157,16 @@ export class CommandQueue {
   }
 
   /** A flow that generates a new script for each call is trusted only while such scripts are cheap. */
-  #ownEstimate({ flow, db, kind, isScript }: Command): Millis {
+  #ownEstimate({ flow, db, kind, isHeavy, isScript }: Command): Millis {
     const knownMs = flow.estimates.get(kind);
-    if (knownMs !== undefined || !isScript) return knownMs ?? 0;
-    return (this.#measured.of(db, FIRST_RUN) > 0 ? null : flow.newScriptMs) ?? NEW_SCRIPT_MS;
+    if (knownMs !== undefined || !isHeavy) return knownMs ?? 0;
+    const isTrusted = isScript && this.#measured.of(db, FIRST_RUN) === 0;
+    return (isTrusted ? flow.newScriptMs : null) ?? NEW_KIND_MS;
   }
 
-  #windowOf({ flow, db, kind, isScript }: Command, estimateMs: Millis): Window {
+  #windowOf({ flow, db, kind, isHeavy }: Command, estimateMs: Millis): Window {
     if (estimateMs <= SHARED_WINDOW_MS) return this.#windows.short;
-    const isNew = isScript && !flow.estimates.has(kind) && this.#measured.of(db, kind) === 0;
+    const isNew = isHeavy && !flow.estimates.has(kind) && this.#measured.of(db, kind) === 0;
     return isNew ? this.#windows.new : this.#windows.long;
   }
 
@@ -167,7 +175,8 @@ export class CommandQueue {
     const { isShared } = this.#flows;
     if (isShared && nowMs < (window.pausedUntilMs.get(flow) ?? nowMs)) return false;
     if ((window.unansweredMs.get(flow) ?? 0) < RESERVED_MS) return true;
-    return hasTurn && window.totalMs < (isShared ? SHARED_WINDOW_MS : ALONE_WINDOW_MS);
+    const extraMs = window === this.#windows.short ? LATENCY_PART * this.#latencyMs : 0;
+    return hasTurn && window.totalMs < extraMs + (isShared ? SHARED_WINDOW_MS : ALONE_WINDOW_MS);
   }
 
   #start(running: Running): StartedCommand {
@@ -209,7 +218,11 @@ export class CommandQueue {
 
   #serve(): void {
     const nowMs = this.#clock.monotonicMs();
-    for (const running of this.#finished) this.#release(running);
+    for (const running of this.#finished) {
+      if (running.window === this.#windows.short)
+        this.#latencyMs = Math.min(nowMs - running.startedAtMs, OVERDUE_MS);
+      this.#release(running);
+    }
     this.#finished = [];
     for (const running of this.#running) {
       if (nowMs - running.startedAtMs < OVERDUE_MS) break;

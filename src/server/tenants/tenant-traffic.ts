@@ -9,6 +9,7 @@ import type { FlowLoad } from "../../commands/statistics.ts";
 import type { Delivery, TenantMeter } from "../../group/tenant-meter.ts";
 import { workKind } from "../../group/tenant-meter.ts";
 import { tenantOf } from "../../machine/namespace.ts";
+import { isHeavy as isHeavyOperation } from "../../machine/operations/heavy.ts";
 import type { Connection } from "../connection.ts";
 import type { Command } from "./command-queue.ts";
 import { CommandQueue } from "./command-queue.ts";
@@ -99,7 +100,8 @@ export class TenantTraffic implements TenantMeter {
     const isExec = plan.kind !== "reply" && session.lastCommand === "exec";
     const kind = refusal !== null ? "reply" : isExec ? "transaction" : this.#kindOf(plan, flow);
     const isScript = refusal === null && (isExec || plan.kind === "script");
-    const command = { flow, db, kind, isScript, bytes: connection.input.commandBytes };
+    const isHeavy = isScript || (refusal === null && isHeavyPlan(plan));
+    const command = { flow, db, kind, isHeavy, isScript, bytes: connection.input.commandBytes };
     if (delayMs === 0 && this.#tryStart(command, connection, nowMs)) return refusal;
     return this.#delayer(command, connection, { delayMs, refusal });
   }
@@ -235,4 +237,9 @@ export class TenantTraffic implements TenantMeter {
       this.peers.tell();
     });
   }
+}
+
+function isHeavyPlan(plan: Plan): boolean {
+  if (!("operation" in plan)) return plan.kind === "local-read";
+  return plan.operation.kind !== "element" && isHeavyOperation(plan.operation);
 }

@@ -20,6 +20,10 @@ export interface Load {
   readonly thinkMs?: number;
   /** True if every command is another script. */
   readonly isUnique?: boolean;
+  /** True if the commands are reads, whose work shows only in the size of their replies. */
+  readonly isRead?: boolean;
+  /** When the clients begin. @default 0 */
+  readonly fromMs?: number;
   /** From this time on, the commands go to a failed group and time out. */
   readonly stuckFromMs?: number;
 }
@@ -42,6 +46,7 @@ export interface Shape {
 }
 
 const STEPS_PER_MS = 200_000;
+const BYTES_PER_MS = 64 * 1024;
 const TIMEOUT_MS = 5_000;
 
 export class QueueRun {
@@ -59,8 +64,10 @@ export class QueueRun {
     this.#reports = Array.from({ length: shape.nodes }, () => ({ text: "", atMs: 0 }));
     this.nodes = this.#reports.map((_, self) => this.#startNode(self));
     for (const [index, load] of shape.loads.entries()) {
-      for (let client = 0; client < load.clients; client += 1)
-        this.#in(this.#random.below(20), () => this.#send(index, client % shape.nodes));
+      for (let client = 0; client < load.clients; client += 1) {
+        const firstMs = (load.fromMs ?? 0) + this.#random.below(20);
+        this.#in(firstMs, () => this.#send(index, client % shape.nodes));
+      }
     }
     const isOpen = ({ answeredMs, leftMs }: Sent): boolean =>
       Math.min(answeredMs, leftMs) === Infinity;
@@ -125,11 +132,13 @@ export class QueueRun {
       sent.startedMs = this.#events.nowMs;
       this.#execute(load, { db, sha }, () => {
         sent.answeredMs = this.#events.nowMs;
-        connection.started?.finish(0);
+        connection.started?.finish(load.isRead === true ? BYTES_PER_MS * load.workMs : 0);
         next();
       });
     };
-    const verdict = traffic.admit({ kind: "script", sha, body: "" } as Plan, connection);
+    const read = { kind: "operation", operation: { kind: "mget" } };
+    const plan = load.isRead === true ? read : { kind: "script", sha, body: "" };
+    const verdict = traffic.admit(plan as Plan, connection);
     if (typeof verdict !== "function") return start();
     verdict(start);
     if (!this.#random.chance(1, 100)) return;
@@ -148,7 +157,7 @@ export class QueueRun {
     const oneWayMs = this.shape.roundTripMs / 2;
     this.#logFreeAtMs = Math.max(this.#logFreeAtMs, nowMs + oneWayMs) + load.workMs;
     this.#in(this.#logFreeAtMs - nowMs, () => {
-      this.nodes[0]?.measured(db, sha, STEPS_PER_MS * load.workMs, 0);
+      if (load.isRead !== true) this.nodes[0]?.measured(db, sha, STEPS_PER_MS * load.workMs, 0);
       this.#in(oneWayMs, answered);
     });
   }
