@@ -6,6 +6,7 @@ import {
   checkFairness,
   checkNoIdling,
   checkNoStarvation,
+  checkTurns,
   SETTLED_MS,
 } from "./fair-queue/checkers.ts";
 import type { Load } from "./fair-queue/queue-run.ts";
@@ -118,6 +119,24 @@ suite(
           light(1),
         ],
         () => undefined,
+      );
+    });
+
+    test("the nodes take turns for a flow's very long scripts, and each gets its turns", () => {
+      simulate(
+        "turns",
+        (random) => [
+          { flow: 0, clients: 6, workMs: random.pick([60, 100]), fromMs: 500 },
+          light(0),
+          light(1),
+        ],
+        (run) => {
+          checkTurns(run);
+          const served = run.sent.filter(
+            ({ load, answeredMs }) => load === run.shape.loads[0] && answeredMs < DURATION_MS,
+          );
+          assert.is(new Set(served.map(({ node }) => node)).size, run.shape.nodes);
+        },
       );
     });
 

@@ -1619,6 +1619,20 @@ export const MUTANTS: readonly Mutant[] = [
     scenario: { file: "sim/fair-queue.long.ts", title: "is alone" },
   },
   {
+    title: "a first burst of large reads counts as free",
+    file: "server/tenants/command-queue.ts",
+    find: "if (!isScript) return NEW_KIND_MS;",
+    replace: "if (!isScript) return 0;",
+    scenario: { file: "sim/fair-queue.long.ts", title: "first burst" },
+  },
+  {
+    title: "each node starts a very long script at the same time",
+    file: "server/tenants/turns.ts",
+    find: "return isHeard && Math.min(...others) >= turn.number;",
+    replace: "return isHeard;",
+    scenario: { file: "sim/fair-queue.long.ts", title: "take turns" },
+  },
+  {
     title: "commands for a failed group fill the window of every flow",
     file: "server/tenants/command-queue.ts",
     find: "?? 0) < RESERVED_MS) return true;",

@@ -4,7 +4,7 @@
  * The log runs commands in arrival order, so the node keeps only a few milliseconds of estimated work unanswered, and
  * further commands wait in a {@link FairQueue}. Long commands and new kinds have queues of their own, so that they
  * never delay the start of a short command. A queue cannot interrupt a long command, so while other flows are active,
- * the flow pauses after each one. A wrong estimate changes only the order.
+ * the flow pauses after each one, and its nodes take {@link Turns} for the longest. A wrong estimate changes only the order.
  */
 import type { Millis } from "../../base/ids.ts";
 import { SCRIPTS_KNOWN_MAX } from "../../base/limits.ts";
@@ -13,12 +13,14 @@ import { FairQueue } from "./fair-queue.ts";
 import type { Flow, Flows } from "./flows.ts";
 import type { MeasuredWork } from "./measured-work.ts";
 import { FIRST_RUN, NEGLIGIBLE_MS } from "./measured-work.ts";
+import type { Turns } from "./turns.ts";
 
 /** The unanswered work per queue while several flows are active. A command with more work is long. */
 export const SHARED_WINDOW_MS: Millis = 10;
 
 /** The window of short commands grows by this part of the time that replies take, which a slow disk can make long. */
 const LATENCY_PART = 1 / 20;
+const LATENCY_DECAY = 0.9;
 
 /** The window of a flow that is alone. It keeps the groups busy, and limits the first wait of a flow that joins. */
 export const ALONE_WINDOW_MS: Millis = 100;
@@ -33,11 +35,23 @@ export const OVERDUE_MS: Millis = 2_000;
 const PAUSE_FACTOR = 2;
 export const PAUSE_MS_MAX: Millis = 2_000;
 
+/** A command with more work, or a new script, waits until it is this node's turn. */
+export const VERY_LONG_MS: Millis = 5 * SHARED_WINDOW_MS;
+
+/** The slowest scripts take this many times as long as their steps suggest. */
+const SLOWNESS_MAX = 5;
+
+/** A node waits for its peers' reports as long as a reply takes, within these bounds. */
+export const NOTICE_MS = { least: 10, most: 100 };
+
 /** The work of the simplest command. */
 export const COMMAND_MS: Millis = 0.01;
 
 /** A heavy command counts as long until the flow has run one of its kind. */
 const NEW_KIND_MS: Millis = 1.2 * SHARED_WINDOW_MS;
+
+/** After this many new scripts in a row, the next one is expected to be like them. */
+const TRUSTED_SCRIPTS = 8;
 
 /** The size of a request or reply that a group takes a millisecond to copy, send and store. */
 const BYTES_PER_MS = 64 * 1024;
@@ -82,6 +96,7 @@ interface Running {
   readonly window: Window;
   readonly estimateMs: Millis;
   readonly startedAtMs: Millis;
+  readonly hasTurn: boolean;
 }
 
 class Window {
@@ -102,14 +117,16 @@ class Window {
 export class CommandQueue {
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #scheduler: Pick<Scheduler, "after" | "defer">;
+  readonly #readReports: () => void;
   readonly #flows: Pick<Flows, "isShared" | "nodesOf">;
   readonly #measured: Pick<MeasuredWork, "of">;
+  readonly #turns: Turns;
   readonly #windows = { short: new Window(), new: new Window(), long: new Window() };
   /** Oldest first. */
   readonly #running = new Set<Running>();
   /** These still count until the event loop iteration ends, which also limits the commands that reply at once. */
   #finished: Running[] = [];
-  /** How long the latest short command took. */
+  /** The longest time that recent short commands took. */
   #latencyMs = 0;
   #isDeferred = false;
   #hasTimer = false;
@@ -118,14 +135,18 @@ export class CommandQueue {
     ports: {
       readonly clock: Pick<Clock, "monotonicMs">;
       readonly scheduler: Pick<Scheduler, "after" | "defer">;
+      readonly readReports: () => void;
     },
     flows: Pick<Flows, "isShared" | "nodesOf">,
     measured: Pick<MeasuredWork, "of">,
+    turns: Turns,
   ) {
     this.#clock = ports.clock;
     this.#scheduler = ports.scheduler;
+    this.#readReports = ports.readReports;
     this.#flows = flows;
     this.#measured = measured;
+    this.#turns = turns;
   }
 
   /** Starts a command if it need not wait. Returns `untracked` if its reply is of no interest either. */
@@ -139,7 +160,9 @@ export class CommandQueue {
     const { queue } = window;
     const isFirst = queue.first(command.flow) === undefined;
     if (!isFirst || !this.#hasRoom(window, command.flow, nowMs, queue.isEmpty)) return "wait";
-    return this.#start({ command, window, estimateMs, startedAtMs: nowMs });
+    return this.#hasTurn(command, window, nowMs)
+      ? this.#start(command, window, estimateMs, nowMs)
+      : "wait";
   }
 
   /** Queues a command for which {@link tryStart} has returned `wait`. */
@@ -160,8 +183,11 @@ export class CommandQueue {
   #ownEstimate({ flow, db, kind, isHeavy, isScript }: Command): Millis {
     const knownMs = flow.estimates.get(kind);
     if (knownMs !== undefined || !isHeavy) return knownMs ?? 0;
-    const isTrusted = isScript && this.#measured.of(db, FIRST_RUN) === 0;
-    return (isTrusted ? flow.newScriptMs : null) ?? NEW_KIND_MS;
+    if (!isScript) return NEW_KIND_MS;
+    if (this.#measured.of(db, kind) > 0) return 0;
+    const { count, workMs } = flow.newScripts;
+    const isTrusted = count >= TRUSTED_SCRIPTS && this.#measured.of(db, FIRST_RUN) === 0;
+    return isTrusted ? workMs : NEW_KIND_MS;
   }
 
   #windowOf({ flow, db, kind, isHeavy }: Command, estimateMs: Millis): Window {
@@ -170,41 +196,81 @@ export class CommandQueue {
     return isNew ? this.#windows.new : this.#windows.long;
   }
 
-  /** Only a flow whose turn it is may use more than its reserve. */
-  #hasRoom(window: Window, flow: Flow, nowMs: Millis, hasTurn: boolean): boolean {
+  /** Only the flow that is next in the queue may use more than its reserve. */
+  #hasRoom(window: Window, flow: Flow, nowMs: Millis, isNext: boolean): boolean {
     const { isShared } = this.#flows;
     if (isShared && nowMs < (window.pausedUntilMs.get(flow) ?? nowMs)) return false;
     if ((window.unansweredMs.get(flow) ?? 0) < RESERVED_MS) return true;
     const extraMs = window === this.#windows.short ? LATENCY_PART * this.#latencyMs : 0;
-    return hasTurn && window.totalMs < extraMs + (isShared ? SHARED_WINDOW_MS : ALONE_WINDOW_MS);
+    return isNext && window.totalMs < extraMs + (isShared ? SHARED_WINDOW_MS : ALONE_WINDOW_MS);
   }
 
-  #start(running: Running): StartedCommand {
-    running.window.add(running.command.flow, running.estimateMs);
+  #needsTurn(command: Command, window: Window): boolean {
+    if (window === this.#windows.short || !this.#flows.isShared) return false;
+    const isNewScript = window === this.#windows.new && command.isScript;
+    return isNewScript || this.#estimate(command) > VERY_LONG_MS;
+  }
+
+  #hasTurn(command: Command, window: Window, nowMs: Millis): boolean {
+    return (
+      !this.#needsTurn(command, window) || this.#turns.ask(command.flow, nowMs, this.#noticeMs)
+    );
+  }
+
+  get #noticeMs(): Millis {
+    return Math.min(NOTICE_MS.least + this.#latencyMs, NOTICE_MS.most);
+  }
+
+  #start(command: Command, window: Window, estimateMs: Millis, nowMs: Millis): StartedCommand {
+    const hasTurn = this.#needsTurn(command, window);
+    if (hasTurn) {
+      this.#turns.hold(command.flow, nowMs, nowMs + OVERDUE_MS);
+      this.#serveSoon();
+    }
+    const running = { command, window, estimateMs, startedAtMs: nowMs, hasTurn };
+    window.add(command.flow, estimateMs);
     this.#running.add(running);
-    return { finish: (replyBytes) => this.#finish(running, replyBytes) };
+    return {
+      finish: (replyBytes) => {
+        // The measurement of a new script can arrive after its reply.
+        if (hasTurn && command.isScript && this.#measured.of(command.db, command.kind) === 0)
+          this.#scheduler.after(Math.ceil(this.#noticeMs), () => this.#finish(running, replyBytes));
+        else this.#finish(running, replyBytes);
+      },
+    };
   }
 
   #finish(running: Running, replyBytes: number): void {
     const { flow, db, kind, isScript, bytes } = running.command;
+    if (running.hasTurn) this.#readReports();
     const ownMs = this.#measured.of(db, kind) + replyBytes / BYTES_PER_MS;
     const workMs = COMMAND_MS + bytes / BYTES_PER_MS + ownMs;
     flow.workMs += workMs;
     // An estimate falls gradually, because a peer's measurement can arrive after the reply.
-    const nextMs = Math.max(ownMs, this.#ownEstimate(running.command) / 2);
+    const nextMs = Math.max(ownMs, (flow.estimates.get(kind) ?? running.estimateMs) / 2);
     if (!flow.estimates.has(kind)) {
       if (flow.estimates.size >= SCRIPTS_KNOWN_MAX) flow.estimates.clear();
-      if (isScript) flow.newScriptMs = nextMs;
+      const count = flow.newScripts.count + 1;
+      if (isScript) flow.newScripts = { count, atMs: running.startedAtMs, workMs: nextMs };
     }
     flow.estimates.set(kind, nextMs);
-    if (workMs > SHARED_WINDOW_MS) {
-      const pauseMs = Math.min(PAUSE_FACTOR * this.#flows.nodesOf(flow) * workMs, PAUSE_MS_MAX);
-      const untilMs = this.#clock.monotonicMs() + pauseMs;
-      this.#windows.long.pausedUntilMs.set(flow, untilMs);
-      if (running.window === this.#windows.new) running.window.pausedUntilMs.set(flow, untilMs);
-    }
+    if (running.hasTurn || workMs > SHARED_WINDOW_MS) this.#pause(running, workMs);
     this.#finished.push(running);
     this.#serveSoon();
+  }
+
+  #pause({ command: { flow }, window, startedAtMs, hasTurn }: Running, workMs: Millis): void {
+    const nowMs = this.#clock.monotonicMs();
+    if (hasTurn && workMs > VERY_LONG_MS) {
+      const tookMs = Math.min(nowMs - startedAtMs, SLOWNESS_MAX * workMs);
+      this.#turns.hold(flow, nowMs, nowMs + Math.min(PAUSE_FACTOR * tookMs, PAUSE_MS_MAX));
+      return;
+    }
+    if (hasTurn) this.#turns.hold(flow, nowMs, nowMs);
+    if (workMs <= SHARED_WINDOW_MS) return;
+    const pauseMs = Math.min(PAUSE_FACTOR * this.#flows.nodesOf(flow) * workMs, PAUSE_MS_MAX);
+    this.#windows.long.pausedUntilMs.set(flow, nowMs + pauseMs);
+    if (window === this.#windows.new) window.pausedUntilMs.set(flow, nowMs + pauseMs);
   }
 
   #serveSoon(): void {
@@ -219,8 +285,9 @@ export class CommandQueue {
   #serve(): void {
     const nowMs = this.#clock.monotonicMs();
     for (const running of this.#finished) {
+      const tookMs = Math.min(nowMs - running.startedAtMs, OVERDUE_MS);
       if (running.window === this.#windows.short)
-        this.#latencyMs = Math.min(nowMs - running.startedAtMs, OVERDUE_MS);
+        this.#latencyMs = Math.max(tookMs, LATENCY_DECAY * this.#latencyMs);
       this.#release(running);
     }
     this.#finished = [];
@@ -230,7 +297,9 @@ export class CommandQueue {
     }
     const windows = Object.values(this.#windows);
     while (windows.some((window) => this.#startNext(window, nowMs)));
-    if (this.#hasTimer || windows.every(({ queue }) => queue.isEmpty)) return;
+    this.#turns.check(nowMs);
+    const isIdle = this.#turns.isEmpty && windows.every(({ queue }) => queue.isEmpty);
+    if (this.#hasTimer || isIdle) return;
     this.#hasTimer = true;
     this.#scheduler.after(CHECK_MS, () => {
       this.#hasTimer = false;
@@ -249,7 +318,9 @@ export class CommandQueue {
       ({ command, waiter }) =>
         waiter.isGone() ||
         this.#windowOf(command, this.#estimate(command)) !== window ||
-        (this.#hasRoom(window, command.flow, nowMs, true) && waiter.isReady()),
+        (this.#hasRoom(window, command.flow, nowMs, true) &&
+          this.#hasTurn(command, window, nowMs) &&
+          waiter.isReady()),
     );
     if (waiting === undefined) return false;
     const { command, waiter } = waiting;
@@ -264,8 +335,7 @@ export class CommandQueue {
     }
     flow.queued -= 1;
     flow.waitedMs += Math.max(0, nowMs - waiting.sinceMs);
-    if (target !== null)
-      waiter.start(this.#start({ command, window, estimateMs, startedAtMs: nowMs }));
+    if (target !== null) waiter.start(this.#start(command, window, estimateMs, nowMs));
     return true;
   }
 }

@@ -11,6 +11,8 @@ const KEPT_MS: Millis = 600_000;
 /** The database of a tenant, or the name of a user without a tenant. */
 export type FlowId = number | string;
 
+const NO_SCRIPTS = { count: 0, atMs: 0, workMs: 0 };
+
 export class Flow implements FlowStatistics {
   workMs = 0;
   waitedMs = 0;
@@ -22,8 +24,8 @@ export class Flow implements FlowStatistics {
   sampled = { workMs: 0, waitedMs: 0 };
   /** The expected work of the next command of each kind. */
   readonly estimates = new Map<string, Millis>();
-  /** The expected work of a script that the flow has not run yet, if it has just run other new scripts. */
-  newScriptMs: Millis | null = null;
+  /** The flow's latest series of new scripts: its length, its end, and the expected work of the next one. */
+  newScripts = NO_SCRIPTS;
   readonly id: FlowId;
   /** Identifies the flow in reports. */
   readonly label: string;
@@ -101,7 +103,7 @@ export class Flows {
         waitedMs: Math.round((waitedMs - sampled.waitedMs) / seconds),
       };
       flow.sampled = { workMs, waitedMs };
-      flow.newScriptMs = null;
+      if (nowMs - flow.newScripts.atMs > ACTIVE_MS) flow.newScripts = NO_SCRIPTS;
       if (queued > 0) this.activate(flow, nowMs);
       else if (workMs === sampled.workMs && nowMs - flow.activeAtMs > KEPT_MS)
         this.#flows.delete(flow.id);

@@ -5,7 +5,7 @@
 import type { Millis } from "../../base/ids.ts";
 import { SCRIPTS_KNOWN_MAX } from "../../base/limits.ts";
 
-/** Less work than this is not recorded, and a flow that is alone need not account for it. */
+/** Less work than this is not reported, and a flow that is alone need not account for it. */
 export const NEGLIGIBLE_MS: Millis = 0.1;
 
 /** The kind that stands for the first run of any script, if that run was expensive. */
@@ -46,7 +46,8 @@ export class MeasuredWork {
   record(db: number, kind: string, steps: number, ms: Millis): boolean {
     const tookMs = steps > 0 ? steps / STEPS_PER_MS : ms;
     const found = this.#kinds.get(kind)?.get(db);
-    if (found === undefined && tookMs <= NEGLIGIBLE_MS) return false;
+    // A cheap script is recorded too, so that it no longer counts as new.
+    if (found === undefined && steps === 0 && tookMs <= NEGLIGIBLE_MS) return false;
     if (found === undefined && steps > 0 && tookMs > FIRST_RUN_MS_LEAST && kind !== FIRST_RUN)
       this.record(db, FIRST_RUN, steps, ms);
     const measurement = found ?? this.#add(db, kind);

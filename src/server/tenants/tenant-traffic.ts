@@ -20,6 +20,7 @@ import { MeasuredWork } from "./measured-work.ts";
 import { excessOf } from "./rate-excess.ts";
 import type { Peers } from "./tenant-rates.ts";
 import { TenantRates } from "./tenant-rates.ts";
+import { Turns } from "./turns.ts";
 
 /** How often the reports of the peers are read while commands arrive. */
 const READ_MS: Millis = 20;
@@ -51,10 +52,9 @@ export class TenantTraffic implements TenantMeter {
   /** Null until the node serves. */
   port: Pick<ServerPort, "tenants" | "script"> | null = null;
   readonly flows = new Flows();
-  readonly rates = new TenantRates({
-    reports: () => this.peers.reports(),
-    tell: () => this.#tellSoon(),
-  });
+  readonly #peers: Peers = { reports: () => this.peers.reports(), tell: () => this.#tellSoon() };
+  readonly rates = new TenantRates(this.#peers);
+  readonly #turns = new Turns(this.#peers);
   readonly #ports: Ports;
   readonly #measured = new MeasuredWork();
   readonly #commands: CommandQueue;
@@ -66,7 +66,13 @@ export class TenantTraffic implements TenantMeter {
 
   constructor(ports: Ports) {
     this.#ports = ports;
-    this.#commands = new CommandQueue(ports, this.flows, this.#measured);
+    const readReports = (): void => this.#readReports(ports.clock.monotonicMs(), false);
+    this.#commands = new CommandQueue(
+      { ...ports, readReports },
+      this.flows,
+      this.#measured,
+      this.#turns,
+    );
     this.#deliveries = new DeliveryQueue(ports, this.flows);
   }
 
@@ -154,7 +160,7 @@ export class TenantTraffic implements TenantMeter {
   report(): string {
     const nowMs = this.#ports.clock.monotonicMs();
     const words = [this.rates.report(nowMs), this.flows.report(nowMs), this.#measured.report()];
-    return words.flat().join(" ");
+    return [...words.flat(), ...this.#turns.report()].join(" ");
   }
 
   #tryStart(command: Command, connection: Connection, nowMs: Millis): boolean {

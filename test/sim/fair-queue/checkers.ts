@@ -1,8 +1,10 @@
 /** What the fair queue promises, checked on the commands of a finished {@link QueueRun}. */
 import {
+  NOTICE_MS,
   PAUSE_MS_MAX,
   RESERVED_MS,
   SHARED_WINDOW_MS,
+  VERY_LONG_MS,
 } from "../../../src/server/tenants/command-queue.ts";
 import { Violation } from "../checkers/checker.ts";
 import type { Load, QueueRun, Sent } from "./queue-run.ts";
@@ -26,16 +28,30 @@ export function checkFairness({ sent, shape }: QueueRun, busy: readonly Load[]):
     throw new Violation("busy flows get equal work", `${works.map(Math.round).join(", ")} ms`);
 }
 
-/** A node with no unanswered command starts a waiting one, unless its flow pauses after a long command for other flows. */
+/** A node notices within this time that it is its turn. */
+const TURN_MS = NOTICE_MS.most + 20;
+
+/**
+ * A node with no unanswered command starts a waiting one, unless its flow pauses after a long command for other flows. A
+ * script that the node has not run yet counts as long, so it also waits for the turns of the other nodes.
+ */
 export function checkNoIdling({ sent, shape }: QueueRun): void {
   const isShared = new Set(shape.loads.map(({ flow }) => flow)).size > 1;
   const pausing = new Set(isShared ? shape.loads.filter(isLong).map(({ flow }) => flow) : []);
   const started = sent.filter(({ startedMs }) => startedMs < Infinity);
   started.sort((one, other) => one.startedMs - other.startedMs);
+  /** When each node has first answered a command of each load. */
+  const answers = new Map<Load, Record<number, number>>();
   const busyUntilMs = new Map<number, number>();
   for (const { load, node, sentMs, startedMs, answeredMs } of started) {
     const untilMs = busyUntilMs.get(node) ?? 0;
-    const idleMs = startedMs - Math.max(sentMs, untilMs);
+    const ownAnswers = answers.get(load) ?? {};
+    const isNew =
+      isShared && (load.isUnique === true || startedMs < (ownAnswers[node] ?? Infinity) + TURN_MS);
+    const turnAtMs = isNew ? Math.max(0, ...Object.values(ownAnswers)) + TURN_MS : 0;
+    if (isNew) ownAnswers[node] = Math.min(answeredMs, ownAnswers[node] ?? Infinity);
+    answers.set(load, ownAnswers);
+    const idleMs = startedMs - Math.max(sentMs + (isNew ? TURN_MS : 0), untilMs, turnAtMs);
     if (idleMs > REACTION_MS + (pausing.has(load.flow) ? PAUSE_MS_MAX : 0))
       throw new Violation("no node idles while work waits", `node ${node}, ${idleMs} ms`);
     busyUntilMs.set(node, Math.max(untilMs, answeredMs));
@@ -60,5 +76,17 @@ export function checkNoStarvation({ sent, shape, nodes }: QueueRun, light: reado
   for (const { flows } of nodes) {
     for (const { id, queued } of flows.all())
       if (queued !== 0) throw new Violation(name, `flow ${id} still has ${queued} queued`);
+  }
+}
+
+/** A flow has one very long command at a time in the whole cluster, also in its first burst. */
+export function checkTurns({ sent }: QueueRun): void {
+  const long = sent.filter(
+    ({ load, startedMs }) => load.workMs > VERY_LONG_MS && startedMs < Infinity,
+  );
+  long.sort((one, other) => one.startedMs - other.startedMs);
+  for (const [index, { node, startedMs }] of long.entries()) {
+    if (startedMs < (long[index - 1]?.answeredMs ?? 0))
+      throw new Violation("very long commands take turns", `node ${node} at ${startedMs}`);
   }
 }

@@ -1,0 +1,86 @@
+/**
+ * Lets a flow run its very long commands on one node at a time. Otherwise each node would put one into the log at the
+ * same moment, and other flows would wait for all of them.
+ *
+ * As in Lamport's bakery algorithm, a node draws a number above those of its peers, reports it, and starts when it has
+ * the lowest. It waits only briefly for its peers' reports, so a late one can let two commands run together.
+ */
+import type { Millis } from "../../base/ids.ts";
+import type { Flow } from "./flows.ts";
+import type { Peers } from "./tenant-rates.ts";
+
+/** A node repeats its numbers this often. Older ones are ignored, because their node has probably failed. */
+const REPEAT_MS: Millis = 250;
+const AGE_MS_MAX: Millis = 1_000;
+
+/** A number is given up if no command has asked for it for this long. */
+const UNWANTED_MS: Millis = 20;
+
+/** The number of a node whose turn has begun. */
+const RUNNING = 0;
+
+interface Turn {
+  number: number;
+  readonly drawnAtMs: Millis;
+  endsAtMs: Millis;
+}
+
+export class Turns {
+  readonly #peers: Peers;
+  readonly #own = new Map<Flow, Turn>();
+  #toldAtMs = -Infinity;
+
+  constructor(peers: Peers) {
+    this.#peers = peers;
+  }
+
+  get isEmpty(): boolean {
+    return this.#own.size === 0;
+  }
+
+  /** Returns true if it is this node's turn. `noticeMs` is the time in which a peer's number would have arrived. */
+  ask(flow: Flow, nowMs: Millis, noticeMs: Millis): boolean {
+    let turn = this.#own.get(flow);
+    if (turn?.number === RUNNING) return false;
+    const reports = this.#peers.reports();
+    const name = `turn:${flow.label}=`;
+    const others = reports.flatMap(({ text, ageMs }) => {
+      const at = ageMs < AGE_MS_MAX ? text.indexOf(name) : -1;
+      return at < 0 ? [] : Number.parseFloat(text.slice(at + name.length));
+    });
+    if (turn === undefined) {
+      // The fraction breaks ties.
+      const number = Math.floor(Math.max(RUNNING, ...others)) + 1 + (nowMs % 1_000) / 1_000;
+      turn = { number, drawnAtMs: nowMs, endsAtMs: 0 };
+      this.#own.set(flow, turn);
+      this.#tell(nowMs);
+    }
+    turn.endsAtMs = nowMs + UNWANTED_MS;
+    const isHeard = reports.length === 0 || nowMs - turn.drawnAtMs >= noticeMs;
+    return isHeard && Math.min(...others) >= turn.number;
+  }
+
+  /** Keeps the other nodes waiting until `endsAtMs`. */
+  hold(flow: Flow, nowMs: Millis, endsAtMs: Millis): void {
+    this.#own.set(flow, { number: RUNNING, drawnAtMs: nowMs, endsAtMs });
+    this.#tell(nowMs);
+  }
+
+  /** Gives up the turns that have ended. Call this frequently unless {@link isEmpty}. */
+  check(nowMs: Millis): void {
+    for (const [flow, { endsAtMs }] of this.#own) {
+      if (nowMs >= endsAtMs) this.#own.delete(flow);
+      if (nowMs >= endsAtMs || nowMs - this.#toldAtMs >= REPEAT_MS) this.#tell(nowMs);
+    }
+  }
+
+  /** Encodes the numbers as words that older releases ignore: `turn:34=2.125`. */
+  report(): string[] {
+    return Array.from(this.#own, ([{ label }, { number }]) => `turn:${label}=${number}`);
+  }
+
+  #tell(nowMs: Millis): void {
+    this.#toldAtMs = nowMs;
+    this.#peers.tell();
+  }
+}
