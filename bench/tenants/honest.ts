@@ -3,7 +3,7 @@
  * scripts of the next three do the same kind of work as Redisson's, so that the benchmark needs no Java.
  */
 import { once } from "node:events";
-import { connect } from "node:net";
+import { connect, type Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
 import { Semaphore } from "redis-semaphore";
@@ -50,6 +50,8 @@ const VISIT_READERS = `local held = 0
   redis.call('pexpire', KEYS[1], ARGV[1])
   return held`;
 
+const DISCARDED = Buffer.alloc(64 * 1024);
+
 const range = (count: number): number[] => Array.from({ length: count }, (_, n) => n);
 
 export const HONEST: ReadonlyMap<string, Application> = new Map<string, Application>([
@@ -75,7 +77,7 @@ export const HONEST: ReadonlyMap<string, Application> = new Map<string, Applicat
         await (await redlock.acquire([`order:${n}`], 10_000)).release();
         return true;
       };
-      const publish: Action = async (n) => (await run.client(0).publish("changes", `${n}`)) >= 0;
+      const publish: Action = async (n) => (await run.client(1).publish("changes", `${n}`)) >= 0;
       return [
         [40, pair],
         [50, publish],
@@ -151,15 +153,16 @@ export class HonestRun {
   }
 
   async subscribe(channel: string): Promise<void> {
-    const socket = connect({ host: "127.0.0.1", port: this.#ports[0] ?? 0 });
+    // Reading into one buffer keeps 10,000 messages per second from delaying the measurements in this process.
+    const onread = { buffer: DISCARDED, callback: () => (socket.emit("read"), true) };
+    const socket: Socket = connect({ host: "127.0.0.1", port: this.#ports[0] ?? 0, onread });
     this.#closers.push(() => socket.destroy());
     socket.on("error", () => undefined);
     socket.on("close", () => (this.#counts.errors += this.#isStopped ? 0 : 1));
     socket.write(
       encodeCommand(["AUTH", this.#user, this.#user]) + encodeCommand(["SUBSCRIBE", channel]),
     );
-    await once(socket, "data");
-    socket.resume();
+    await once(socket, "read");
   }
 
   async start(application: Application): Promise<void> {
@@ -190,7 +193,10 @@ export class HonestRun {
       const done: Promise<void> = action(n)
         .then(
           (isHeld) => (isHeld ? "completed" : "lostLocks"),
-          () => "errors" as const,
+          (error: unknown) => {
+            console.error(`${this.#user}: ${String(error)}`);
+            return "errors" as const;
+          },
         )
         .then((outcome) => {
           this.#counts[outcome] += 1;
