@@ -1620,9 +1620,9 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "a first burst of large reads counts as free",
-    file: "server/tenants/command-queue.ts",
-    find: "if (!isScript) return NEW_KIND_MS;",
-    replace: "if (!isScript) return 0;",
+    file: "server/tenants/estimates.ts",
+    find: "if (!command.isScript) return NEW_KIND_MS;",
+    replace: "if (!command.isScript) return 0;",
     scenario: { file: "sim/fair-queue.long.ts", title: "first burst" },
   },
   {

@@ -4,15 +4,16 @@
  * The log runs commands in arrival order, so the node keeps only a few milliseconds of estimated work unanswered, and
  * further commands wait in a {@link FairQueue}. Long commands and new kinds have queues of their own, so that they
  * never delay the start of a short command. A queue cannot interrupt a long command, so while other flows are active,
- * the flow pauses after each one, and its nodes take {@link Turns} for the longest. A wrong estimate changes only the order.
+ * the flow pauses after each one, and its nodes take {@link Turns} for the longest. A wrong estimate changes only the
+ * order.
  */
 import type { Millis } from "../../base/ids.ts";
-import { SCRIPTS_KNOWN_MAX } from "../../base/limits.ts";
 import type { Clock, Scheduler } from "../../base/ports.ts";
+import type { Command, Estimates } from "./estimates.ts";
+import { COMMAND_MS } from "./estimates.ts";
 import { FairQueue } from "./fair-queue.ts";
 import type { Flow, Flows } from "./flows.ts";
-import type { MeasuredWork } from "./measured-work.ts";
-import { FIRST_RUN, NEGLIGIBLE_MS } from "./measured-work.ts";
+import { NEGLIGIBLE_MS } from "./measured-work.ts";
 import type { Turns } from "./turns.ts";
 
 /** The unanswered work per queue while several flows are active. A command with more work is long. */
@@ -44,33 +45,8 @@ const SLOWNESS_MAX = 5;
 /** A node waits for its peers' reports as long as a reply takes, within these bounds. */
 export const NOTICE_MS = { least: 10, most: 100 };
 
-/** The work of the simplest command. */
-export const COMMAND_MS: Millis = 0.01;
-
-/** A heavy command counts as long until the flow has run one of its kind. */
-const NEW_KIND_MS: Millis = 1.2 * SHARED_WINDOW_MS;
-
-/** After this many new scripts in a row, the next one is expected to be like them. */
-const TRUSTED_SCRIPTS = 8;
-
-/** The size of a request or reply that a group takes a millisecond to copy, send and store. */
-const BYTES_PER_MS = 64 * 1024;
-
 /** How often waiting commands are checked if no reply arrives. */
 const CHECK_MS: Millis = 5;
-
-export interface Command {
-  readonly flow: Flow;
-  /** The tenant's database, or 0. */
-  readonly db: number;
-  /** Commands of one kind are expected to take similar work; see `workKind`. */
-  readonly kind: string;
-  /** True if the request does not show the work; see `isHeavy`. */
-  readonly isHeavy: boolean;
-  /** True for a script or transaction, which is also heavy. */
-  readonly isScript: boolean;
-  readonly bytes: number;
-}
 
 export interface Waiter {
   /** True if the client no longer waits, so the command must not start. */
@@ -119,7 +95,7 @@ export class CommandQueue {
   readonly #scheduler: Pick<Scheduler, "after" | "defer">;
   readonly #readReports: () => void;
   readonly #flows: Pick<Flows, "isShared" | "nodesOf">;
-  readonly #measured: Pick<MeasuredWork, "of">;
+  readonly #estimates: Estimates;
   readonly #turns: Turns;
   readonly #windows = { short: new Window(), new: new Window(), long: new Window() };
   /** Oldest first. */
@@ -138,20 +114,20 @@ export class CommandQueue {
       readonly readReports: () => void;
     },
     flows: Pick<Flows, "isShared" | "nodesOf">,
-    measured: Pick<MeasuredWork, "of">,
+    estimates: Estimates,
     turns: Turns,
   ) {
     this.#clock = ports.clock;
     this.#scheduler = ports.scheduler;
     this.#readReports = ports.readReports;
     this.#flows = flows;
-    this.#measured = measured;
+    this.#estimates = estimates;
     this.#turns = turns;
   }
 
   /** Starts a command if it need not wait. Returns `untracked` if its reply is of no interest either. */
   tryStart(command: Command, nowMs: Millis): StartedCommand | "untracked" | "wait" {
-    const estimateMs = this.#estimate(command);
+    const estimateMs = this.#estimates.of(command);
     if (estimateMs <= NEGLIGIBLE_MS && !this.#flows.isShared) {
       command.flow.workMs += estimateMs;
       return "untracked";
@@ -168,32 +144,14 @@ export class CommandQueue {
   /** Queues a command for which {@link tryStart} has returned `wait`. */
   wait(command: Command, waiter: Waiter): void {
     const waiting = { command, waiter, sinceMs: this.#clock.monotonicMs() };
-    this.#windowOf(command, this.#estimate(command)).queue.push(command.flow, waiting);
+    this.#windowOf(command, this.#estimates.of(command)).queue.push(command.flow, waiting);
     command.flow.queued += 1;
     this.#serveSoon();
   }
 
-  #estimate(command: Command): Millis {
-    const { db, kind, bytes } = command;
-    const workMs = Math.max(this.#ownEstimate(command), this.#measured.of(db, kind));
-    return COMMAND_MS + bytes / BYTES_PER_MS + workMs;
-  }
-
-  /** A flow that generates a new script for each call is trusted only while such scripts are cheap. */
-  #ownEstimate({ flow, db, kind, isHeavy, isScript }: Command): Millis {
-    const knownMs = flow.estimates.get(kind);
-    if (knownMs !== undefined || !isHeavy) return knownMs ?? 0;
-    if (!isScript) return NEW_KIND_MS;
-    if (this.#measured.of(db, kind) > 0) return 0;
-    const { count, workMs } = flow.newScripts;
-    const isTrusted = count >= TRUSTED_SCRIPTS && this.#measured.of(db, FIRST_RUN) === 0;
-    return isTrusted ? workMs : NEW_KIND_MS;
-  }
-
-  #windowOf({ flow, db, kind, isHeavy }: Command, estimateMs: Millis): Window {
+  #windowOf(command: Command, estimateMs: Millis): Window {
     if (estimateMs <= SHARED_WINDOW_MS) return this.#windows.short;
-    const isNew = isHeavy && !flow.estimates.has(kind) && this.#measured.of(db, kind) === 0;
-    return isNew ? this.#windows.new : this.#windows.long;
+    return this.#estimates.isNew(command) ? this.#windows.new : this.#windows.long;
   }
 
   /** Only the flow that is next in the queue may use more than its reserve. */
@@ -208,7 +166,7 @@ export class CommandQueue {
   #needsTurn(command: Command, window: Window): boolean {
     if (window === this.#windows.short || !this.#flows.isShared) return false;
     const isNewScript = window === this.#windows.new && command.isScript;
-    return isNewScript || this.#estimate(command) > VERY_LONG_MS;
+    return isNewScript || this.#estimates.of(command) > VERY_LONG_MS;
   }
 
   #hasTurn(command: Command, window: Window, nowMs: Millis): boolean {
@@ -233,7 +191,7 @@ export class CommandQueue {
     return {
       finish: (replyBytes) => {
         // The measurement of a new script can arrive after its reply.
-        if (hasTurn && command.isScript && this.#measured.of(command.db, command.kind) === 0)
+        if (hasTurn && command.isScript && !this.#estimates.isMeasured(command))
           this.#scheduler.after(Math.ceil(this.#noticeMs), () => this.#finish(running, replyBytes));
         else this.#finish(running, replyBytes);
       },
@@ -241,19 +199,9 @@ export class CommandQueue {
   }
 
   #finish(running: Running, replyBytes: number): void {
-    const { flow, db, kind, isScript, bytes } = running.command;
     if (running.hasTurn) this.#readReports();
-    const ownMs = this.#measured.of(db, kind) + replyBytes / BYTES_PER_MS;
-    const workMs = COMMAND_MS + bytes / BYTES_PER_MS + ownMs;
-    flow.workMs += workMs;
-    // An estimate falls gradually, because a peer's measurement can arrive after the reply.
-    const nextMs = Math.max(ownMs, (flow.estimates.get(kind) ?? running.estimateMs) / 2);
-    if (!flow.estimates.has(kind)) {
-      if (flow.estimates.size >= SCRIPTS_KNOWN_MAX) flow.estimates.clear();
-      const count = flow.newScripts.count + 1;
-      if (isScript) flow.newScripts = { count, atMs: running.startedAtMs, workMs: nextMs };
-    }
-    flow.estimates.set(kind, nextMs);
+    const workMs = this.#estimates.learn(running, replyBytes);
+    running.command.flow.workMs += workMs;
     if (running.hasTurn || workMs > SHARED_WINDOW_MS) this.#pause(running, workMs);
     this.#finished.push(running);
     this.#serveSoon();
@@ -317,7 +265,7 @@ export class CommandQueue {
     const waiting = window.queue.next(
       ({ command, waiter }) =>
         waiter.isGone() ||
-        this.#windowOf(command, this.#estimate(command)) !== window ||
+        this.#windowOf(command, this.#estimates.of(command)) !== window ||
         (this.#hasRoom(window, command.flow, nowMs, true) &&
           this.#hasTurn(command, window, nowMs) &&
           waiter.isReady()),
@@ -325,7 +273,7 @@ export class CommandQueue {
     if (waiting === undefined) return false;
     const { command, waiter } = waiting;
     const { flow } = command;
-    const estimateMs = this.#estimate(command);
+    const estimateMs = this.#estimates.of(command);
     const target = waiter.isGone() ? null : this.#windowOf(command, estimateMs);
     if (target === window) window.queue.charge(flow, estimateMs);
     window.queue.shift(flow);

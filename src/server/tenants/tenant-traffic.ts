@@ -11,9 +11,10 @@ import { workKind } from "../../group/tenant-meter.ts";
 import { tenantOf } from "../../machine/namespace.ts";
 import { isHeavy as isHeavyOperation } from "../../machine/operations/heavy.ts";
 import type { Connection } from "../connection.ts";
-import type { Command } from "./command-queue.ts";
 import { CommandQueue } from "./command-queue.ts";
 import { DeliveryQueue } from "./delivery-queue.ts";
+import type { Command } from "./estimates.ts";
+import { Estimates } from "./estimates.ts";
 import type { Flow } from "./flows.ts";
 import { Flows } from "./flows.ts";
 import { MeasuredWork } from "./measured-work.ts";
@@ -70,7 +71,7 @@ export class TenantTraffic implements TenantMeter {
     this.#commands = new CommandQueue(
       { ...ports, readReports },
       this.flows,
-      this.#measured,
+      new Estimates(this.#measured),
       this.#turns,
     );
     this.#deliveries = new DeliveryQueue(ports, this.flows);
