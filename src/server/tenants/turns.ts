@@ -45,8 +45,8 @@ export class Turns {
     const reports = this.#peers.reports();
     const name = `turn:${flow.label}=`;
     const others = reports.flatMap(({ text, ageMs }) => {
-      const at = ageMs < AGE_MS_MAX ? text.indexOf(name) : -1;
-      return at < 0 ? [] : Number.parseFloat(text.slice(at + name.length));
+      const word = text.split(" ").find((one) => one.startsWith(name));
+      return word === undefined || ageMs >= AGE_MS_MAX ? [] : Number(word.slice(name.length));
     });
     if (turn === undefined) {
       // The fraction breaks ties.
