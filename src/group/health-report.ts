@@ -14,7 +14,7 @@ export interface Vitals {
 }
 
 export interface HealthReport extends Vitals {
-  /** Leadership must not return to a node on `probation`, which has just recovered or is stopping. */
+  /** Leadership must not return to a node on `probation`, which has just recovered, is replaying its log or is stopping. */
   readonly state: (typeof STATES)[number];
   /** The sender's boot counter and monotonic time. The receiver echoes them, so that the sender can time the link. */
   readonly boot: number;

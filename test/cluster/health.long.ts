@@ -117,6 +117,21 @@ suite(
       world.until("node 1 leads", () => world.node(1).leads(0), 3_000);
     });
 
+    test("a restarted node leads again only after it has applied its log", () => {
+      const scene = new Scene();
+      const node = scene.world.node(1);
+      node.kill();
+      scene.run(2_000);
+      node.start();
+      const { summary } = node.core.group(0);
+      Object.defineProperty(summary, "appliedIndex", { value: 0, configurable: true });
+      scene.run(30_000);
+      assert.is(scene.leaders.length, 2);
+      Reflect.deleteProperty(summary, "appliedIndex");
+      scene.run(3_000);
+      assert.is(scene.leaders.at(-1), 1);
+    });
+
     test("a node that is cut off from only the leader is not ready until the link returns", () => {
       const scene = new Scene();
       scene.world.cut(1, 3);

@@ -80,7 +80,11 @@ export class NodeHealth {
 
   reportFor(peer: NodeId): HealthReport {
     const timestamps = this.#meter.timestampsFor(peer);
-    const mayLead = !this.#context.isStopping && this.#probation.isOver(timestamps.sentMs);
+    // A leader sees only which entries its followers have, but its successor must apply them all before it serves.
+    const mayLead =
+      !this.#context.isStopping &&
+      !this.#meter.hasBacklog &&
+      this.#probation.isOver(timestamps.sentMs);
     const recovery = mayLead ? "healthy" : "probation";
     const state = this.#degradation === null ? recovery : "degraded";
     return { state, ...this.#vitals, ...timestamps };

@@ -28,10 +28,13 @@ interface LagMark {
 }
 
 export class VitalsMeter {
+  /** True if a replica had not applied at the latest sample what was committed at the one before. */
+  hasBacklog = false;
   readonly #context: NodeContext;
   readonly #sources: HealthSources;
   readonly #reportMs: Millis;
   #marks = new Map<GroupId, LagMark>();
+  #chosenIndexes = new Map<GroupId, LogIndex>();
   #last: { readonly tick: number; readonly cpuMs: Millis } | null = null;
   #lastTick = { atMs: 0, cpuMs: 0 };
   #stalledPercent = 0;
@@ -46,6 +49,7 @@ export class VitalsMeter {
   /** `weight`, from 0 to 1, is the share of this sample in the average stall time. */
   sample(nowMs: Millis, elapsedMs: Millis, weight: number): Vitals {
     this.#sampledMs = nowMs;
+    this.#sampleBacklog();
     this.#stalledPercent += weight * (this.#stallSince(elapsedMs) - this.#stalledPercent);
     const links = this.links();
     const toMajority = links.slice(0, Math.floor(this.#context.members.length / 2));
@@ -109,6 +113,15 @@ export class VitalsMeter {
     if (last === null) return 0;
     const lateMs = elapsedMs - (tick - last.tick) * timings.tickMs;
     return (100 * Math.max(0, lateMs - (cpuMs - last.cpuMs))) / elapsedMs;
+  }
+
+  #sampleBacklog(): void {
+    const active = this.#context.hosted.filter(({ agreement }) => !agreement.isQuarantined);
+    const before = this.#chosenIndexes;
+    this.hasBacklog = active.some(
+      ({ id, summary }) => summary.appliedIndex < (before.get(id) ?? 0),
+    );
+    this.#chosenIndexes = new Map(active.map(({ id, summary }) => [id, summary.chosenIndex]));
   }
 
   #lagMs(nowMs: Millis): Millis {
