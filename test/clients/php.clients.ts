@@ -2,9 +2,12 @@
 import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { fencing } from "./fencing.ts";
-import { language } from "./library.ts";
+import { language, type LibraryRun } from "./library.ts";
 
-const program = fileURLToPath(new URL("php/fencing.php", import.meta.url));
+function program(name: string): LibraryRun["command"] {
+  const file = fileURLToPath(new URL(`php/${name}.php`, import.meta.url));
+  return ({ ports: [port] }) => ({ command: "php", args: [file, String(port)] });
+}
 
 function installedVersion(): string {
   const args = ["--show", "--showformat=${Version}", "php-symfony-lock"];
@@ -12,15 +15,22 @@ function installedVersion(): string {
   return /\d+\.\d+\.\d+/.exec(String(output))?.[0] ?? "";
 }
 
+const symfony = {
+  library: "Symfony Lock",
+  version: installedVersion(),
+  mode: "one address",
+} as const;
+
 language({
   name: "PHP",
   needs: ["php"],
   runs: [
-    fencing({
-      library: "Symfony Lock",
-      version: installedVersion(),
-      mode: "one address",
-      command: ({ ports: [port] }) => ({ command: "php", args: [program, String(port)] }),
-    }),
+    {
+      ...symfony,
+      what: "a user's walk",
+      command: program("walk"),
+      passed: (output) => output.match(/^ok:/gm)?.length ?? 0,
+    },
+    fencing({ ...symfony, command: program("fencing") }),
   ],
 });
