@@ -180,6 +180,7 @@ public class Driver {
       library.hold(lock[0], lock[1], granted, release);
       System.out.println(job + " ended released");
     } catch (Exception error) {
+      READERS.remove(job);
       System.out.println(job + " ended " + error);
     }
   }
