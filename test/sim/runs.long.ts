@@ -48,6 +48,13 @@ suite(
       await passed("--agents=chaos", "--seed=ci", "--runs=2", "--twice");
     });
 
+    for (const [seed, title] of [
+      ["agents-579", "an agent stays with its cluster when a split takes all its linked nodes"],
+      ["agents-1905", "messages continue while the host of their feed restarts"],
+      ["agents-3013", "a subscription does not wait for the first election of a new group"],
+    ] as const)
+      test(title, async () => void (await passed("--agents=any", `--seed=${seed}`)));
+
     test(`${SLICED_RUNS} runs that apply entries in slices pass, and slices meet faults`, async () => {
       const output = await passed("--sliced", "--seed=ci", `--runs=${SLICED_RUNS}`);
       for (const kind of OF_SLICES) assert.match(output, new RegExp(`^ +${kind} +[1-9]`, "m"));

@@ -151,8 +151,17 @@ export class FeedClient {
     // The leader serves the feed only temporarily. After a while, a follower is tried again.
     const usedMs = (tick - this.#hostSinceTick) * timings.tickMs;
     const sparesLeader = this.#host === leader && usedMs > LEADER_LEASES * leaseMs;
-    if (isLagging || isSilent || sparesLeader || !isReachable(this.#context, this.#host))
-      this.#useNextHost();
+    const isGone = !isReachable(this.#context, this.#host) || this.#hasBetterHost;
+    if (isLagging || isSilent || sparesLeader || isGone) this.#useNextHost();
+  }
+
+  /** A node that is stopping ends its replicas some time before its connections close. */
+  get #hasBetterHost(): boolean {
+    const isLeaving = (node: NodeId): boolean => {
+      const state = this.#context.reports.of(node)?.clients?.state;
+      return state === "evacuating" || state === "evacuated";
+    };
+    return isLeaving(this.#host) && !hostsOf(this.#context, this.#parts.summary).every(isLeaving);
   }
 
   /** Polls again, because the open poll or its reply may have been lost with the previous connection. */

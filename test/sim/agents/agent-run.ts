@@ -169,10 +169,7 @@ export class AgentRun implements AppWorld {
     const needsElection = SILENT_FAULTS.has(fault) && (leads || this.swarm.moves);
     // Replacing the silent source of a remote group's events also takes a lease period.
     const mayServeEvents = SILENT_FAULTS.has(fault) && this.swarm.placement !== "off";
-    const hasNewGroup = this.#cluster.nodes.some(({ core }) =>
-      core?.groups.some(({ summary }) => summary.leader === 0),
-    );
-    const isSlow = needsElection || mayServeEvents || hasNewGroup;
+    const isSlow = needsElection || mayServeEvents;
     this.#pauseMsMax = PAUSE_MS_MAX[isSlow ? "election" : "usual"];
     const forMs = this.#random.pick([150, 400, 1_000, 2_500, 7_000]);
     this.#inject(fault, victim, forMs);
