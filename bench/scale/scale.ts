@@ -22,7 +22,12 @@ export interface ScaleRow {
   readonly gain: Summary;
 }
 
-const CLIENTS = ["route by slot", "spread evenly", "all on one node"] as const;
+const CLIENTS = [
+  "route by slot",
+  "spread evenly",
+  "spread over agents",
+  "all on one node",
+] as const;
 type Clients = (typeof CLIENTS)[number];
 
 interface Setup {
@@ -111,6 +116,9 @@ async function prepare(testbed: Testbed, nodes: number, run: CapacityRun): Promi
   const lines = await Promise.all(
     cluster.ids.map(async (id) => testbed.line(cluster.clientPort(id))),
   );
+  const agentLines = await Promise.all(
+    cluster.ids.map(async (id) => testbed.line(await testbed.agent(cluster.clientPort(id)))),
+  );
   const router = new SlotRouter(testbed, cluster.doorPort(1, "cluster"));
   await until(
     "every node advertises slots",
@@ -119,6 +127,7 @@ async function prepare(testbed: Testbed, nodes: number, run: CapacityRun): Promi
   const routes = {
     "route by slot": router.route,
     "spread evenly": inTurn(lines),
+    "spread over agents": inTurn(agentLines),
     "all on one node": inTurn(lines.slice(0, 1)),
   };
   const setup = { pids: pidsOf(cluster), routes };

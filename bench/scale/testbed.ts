@@ -2,9 +2,11 @@
 import { mkdtempSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { AgentProcess } from "../../test/support/agent-process.ts";
 import { ManagedProcess } from "../../test/support/managed-process.ts";
 import { taken } from "../../test/support/moves.ts";
 import { PaxlockCluster } from "../../test/support/paxlock-cluster.ts";
+import { freePort } from "../../test/support/ports.ts";
 import type { RespValue } from "../../test/support/resp3-reader.ts";
 import { Line } from "./load.ts";
 
@@ -72,6 +74,14 @@ export class Testbed {
     this.#cleanUps.push(async () => cluster.destroy());
     await cluster.startAll();
     return cluster;
+  }
+
+  /** Starts an agent that knows only one node, so that it never moves. Returns its port. */
+  async agent(nodePort: number): Promise<number> {
+    const agent = new AgentProcess({ nodes: [nodePort] }, await freePort());
+    this.#cleanUps.push(async () => agent.end("SIGKILL"));
+    await agent.until(() => agent.nodePort);
+    return agent.port;
   }
 
   /** `user` is also the password. */

@@ -158,6 +158,7 @@ suite(
         for (const name of [
           "route by slot",
           "spread evenly",
+          "spread over agents",
           "all on one node",
           "adding nodes",
           "six nodes",
