@@ -68,11 +68,12 @@ const messages: Readonly<Record<string, (group: number) => PeerMessage>> = {
   },
   "forward of a SET": (group) => {
     const place = { group, boot: 12, sequence: INDEX, attempt: 1, floor: INDEX - 40 };
-    return { kind: "forward", ...place, read: false, deadlineMs: 5_000, operation: acquire };
+    const requests = [{ read: false, operation: acquire, client: "", name: null }];
+    return { kind: "forward", ...place, deadlineMs: 5_000, requests };
   },
   "forwarded OK": (group) => {
     const place = { group, boot: 12, sequence: INDEX, attempt: 1 };
-    return { kind: "forwarded", ...place, outcome: "reply", reply: OK, leader: 0 };
+    return { kind: "forwarded", ...place, outcome: "reply", replies: [OK], leader: 0 };
   },
 };
 

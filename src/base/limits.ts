@@ -193,6 +193,9 @@ export const PEER_HANDSHAKES_MAX = 64;
  */
 export const FORWARDED_OPERATIONS_MAX = 16_384;
 
+/** Forwarded requests, or their replies, in one message. A longer batch would save no more work. */
+export const FORWARD_BATCH_REQUESTS_MAX = 1_024;
+
 /**
  * How long a request waits at a node that is not a cluster member. A newly added node learns of its membership with
  * the next heartbeat. Clients of a removed or not yet added node should quickly try another node.
@@ -208,7 +211,7 @@ export const REPLY_WINDOW_BYTES_MAX = 1024 * 1024;
 
 /**
  * Messages in one body between nodes: four for each forwarded operation of a group, so only a malformed body has
- * more. A decoded message takes a hundred times its encoded size.
+ * more. A decoded message takes a hundred times its encoded size. Each request or reply of a batch counts as a message.
  */
 export const PEER_BODY_MESSAGES_MAX = 65_536;
 

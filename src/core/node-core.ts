@@ -522,7 +522,7 @@ export class NodeCore implements NodeContext {
     for (const message of messages) {
       if (message.kind !== "forward") continue;
       const forwards = this.#byId[message.group]?.forwards;
-      if (forwards?.leader === to) forwards.notSent(message.sequence);
+      if (forwards?.leader === to) forwards.notSent(message);
     }
   }
 

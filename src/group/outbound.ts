@@ -7,14 +7,20 @@
 import { unreachable } from "../base/assert.ts";
 import { ByteWriter } from "../base/bytes.ts";
 import type { GroupId, NodeId } from "../base/ids.ts";
-import { PEER_BODY_MESSAGES_MAX, PEER_BODY_SPLIT_BYTES } from "../base/limits.ts";
+import {
+  FORWARD_BATCH_REQUESTS_MAX,
+  PEER_BODY_MESSAGES_MAX,
+  PEER_BODY_SPLIT_BYTES,
+} from "../base/limits.ts";
 import type { LinkProblem, ProbeResult, Storage, Transport } from "../base/ports.ts";
+import type { Reply } from "../base/reply.ts";
 import { FEATURES, LEAST_FEATURE_LEVEL } from "../machine/feature-level.ts";
 import type { AcceptedEntry } from "../paxos/records.ts";
 import type { PaxosMessage } from "../paxos/messages.ts";
 import { replyBytes } from "../resp/reply-size.ts";
 import { encodePeerBody } from "../wire/peer-codec.ts";
-import type { PeerMessage } from "../wire/peer-messages.ts";
+import type { ForwardedMessage, PeerMessage } from "../wire/peer-messages.ts";
+import { batchLength } from "../wire/peer-messages.ts";
 import { remoteMessageBytes } from "../wire/remote-codec.ts";
 import { sizeOf } from "../machine/operations/table.ts";
 import type { LevelPin } from "./level-pin.ts";
@@ -25,6 +31,25 @@ export type Dropped = (to: NodeId, messages: readonly PeerMessage[]) => void;
 interface Outbox {
   messages: PeerMessage[];
   bytes: number;
+  /** The sum of the messages' {@link batchLength}. */
+  length: number;
+  /** The last message, if further replies may join it. */
+  open: (ForwardedMessage & { readonly replies: Reply[] }) | null;
+}
+
+/** Identifies the attempt of a forwarded request that a reply is for. */
+export interface ReplyAddress extends Pick<
+  ForwardedMessage,
+  "group" | "boot" | "sequence" | "attempt"
+> {
+  readonly origin: NodeId;
+}
+
+/** How the leader has dealt with a forwarded request. */
+export interface Verdict extends Pick<ForwardedMessage, "outcome" | "leader"> {
+  readonly reply: Reply;
+  /** The estimated size of the reply. */
+  readonly bytes: number;
 }
 
 interface Delayed {
@@ -153,21 +178,68 @@ export class Outbound {
   }
 
   /** Queues a message for the next {@link flush}. Drops it if the peer is not connected. */
-  add(to: NodeId, message: PeerMessage): void {
+  add(to: NodeId, message: PeerMessage, bytes = estimate(message)): void {
     if (!this.isConnected(to)) {
       this.#onDropped(to, [message]);
       return;
     }
     let outbox = this.#outboxes.get(to);
     if (outbox === undefined) {
-      outbox = { messages: [], bytes: 0 };
+      outbox = { messages: [], bytes: 0, length: 0, open: null };
       this.#outboxes.set(to, outbox);
     }
     outbox.messages.push(message);
-    outbox.bytes += estimate(message);
-    if (outbox.bytes >= PEER_BODY_SPLIT_BYTES || outbox.messages.length >= MESSAGES_MAX) {
-      this.#send(to, outbox);
+    outbox.open = null;
+    this.#count(to, outbox, batchLength(message), bytes);
+  }
+
+  /** Returns the number of forwarded requests, or of their replies, that one message to the node may have. */
+  batchLengthMax(to: NodeId): number {
+    return this.featureLevelOf(to) >= FEATURES.forwardBatches ? FORWARD_BATCH_REQUESTS_MAX : 1;
+  }
+
+  /** Queues the reply to a forwarded request. It can join only the last message, so that all messages keep their order. */
+  reply(address: ReplyAddress, { outcome, leader, reply, bytes }: Verdict): void {
+    const { origin, group, boot, sequence, attempt } = address;
+    const outbox = this.#outboxes.get(origin);
+    const open = outbox?.open ?? null;
+    if (
+      outbox !== undefined &&
+      open !== null &&
+      open.sequence + open.replies.length === sequence &&
+      open.group === group &&
+      open.boot === boot &&
+      open.attempt === attempt &&
+      open.outcome === outcome &&
+      open.leader === leader &&
+      open.replies.length < FORWARD_BATCH_REQUESTS_MAX
+    ) {
+      open.replies.push(reply);
+      this.#count(origin, outbox, 1, bytes);
+      return;
     }
+    const replies = [reply];
+    const message = {
+      kind: "forwarded" as const,
+      group,
+      boot,
+      sequence,
+      attempt,
+      outcome,
+      leader,
+      replies,
+    };
+    this.add(origin, message, bytes);
+    const queued = this.#outboxes.get(origin);
+    if (queued?.messages.at(-1) === message && this.batchLengthMax(origin) > 1)
+      queued.open = message;
+  }
+
+  #count(to: NodeId, outbox: Outbox, length: number, bytes: number): void {
+    outbox.length += length;
+    outbox.bytes += bytes;
+    if (outbox.bytes >= PEER_BODY_SPLIT_BYTES || outbox.length >= MESSAGES_MAX)
+      this.#send(to, outbox);
   }
 
   /** Sends all queued messages. Called at the end of each round of the replica loop. */
@@ -181,6 +253,8 @@ export class Outbound {
     const { messages } = outbox;
     outbox.messages = [];
     outbox.bytes = 0;
+    outbox.length = 0;
+    outbox.open = null;
     const { logEnd } = this.#storage;
     // An older release ignores the stored log ends of peers, so this message is safe despite `--hold-feature-level`.
     if (logEnd > 0 && this.releaseLevelOf(to) >= FEATURES.memberDirectories)
@@ -201,8 +275,12 @@ function estimate(message: PeerMessage): number {
     case "paxos":
       return consensusBytes(message.message);
     case "forward":
-      return sizeOf(message.operation) + (message.client?.length ?? 0);
+      return message.requests.reduce(
+        (sum, { operation, client }) => sum + sizeOf(operation) + client.length,
+        0,
+      );
     case "forwarded":
+      return replyBytes(message.replies, PEER_BODY_SPLIT_BYTES);
     case "wait-answer":
     case "admin-reply":
     case "subscriptions-reply":

@@ -5,16 +5,19 @@
  * dropped, so the original keeps its position. A duplicate of a finished write gets the reply that the state machine
  * has stored for it.
  */
+import { present } from "../base/assert.ts";
 import type { ClientIdentity } from "../base/client-identity.ts";
 import type { CommandName } from "../base/command-name.ts";
-import type { NodeId } from "../base/ids.ts";
+import type { GroupId, NodeId } from "../base/ids.ts";
 import { PEER_REPLY_BYTES_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import { SequenceMap } from "../base/sequence-map.ts";
 import type { PeerContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
 import { isNoOp } from "../group/no-op.ts";
+import type { ReplyAddress } from "../group/outbound.ts";
 import type { OriginSink, RequestContext } from "../group/request.ts";
+import type { Operation } from "../machine/operation.ts";
 import { replyBytes } from "../resp/reply-size.ts";
 import type { ForwardedMessage, ForwardMessage } from "../wire/peer-messages.ts";
 import type { Admission } from "./admission.ts";
@@ -22,6 +25,8 @@ import type { GroupState } from "./group-state.ts";
 import type { LeaderReads } from "./leader-reads.ts";
 import type { Proposals } from "./proposals.ts";
 import type { TurnBudgets } from "./turn-budgets.ts";
+
+type Outcome = ForwardedMessage["outcome"];
 
 /** Smaller replies cannot fill a link's queue, because a node forwards a limited number of requests. */
 const LARGE_REPLY_BYTES = 1024;
@@ -37,25 +42,33 @@ interface Origin {
 }
 
 /** Sends the reply to one operation back to its origin. */
-class ForwardedSink implements OriginSink, RequestContext {
+class ForwardedSink implements OriginSink, RequestContext, ReplyAddress {
   readonly origin: NodeId;
+  readonly group: GroupId;
   readonly boot: number;
   readonly sequence: number;
   readonly attempt: number;
   readonly read: boolean;
-  readonly client: ClientIdentity | undefined;
+  readonly client: ClientIdentity;
   readonly name: CommandName | null;
   readonly #owner: ForwardedOperations;
 
-  constructor(owner: ForwardedOperations, origin: NodeId, message: ForwardMessage) {
+  constructor(
+    owner: ForwardedOperations,
+    origin: NodeId,
+    message: ForwardMessage,
+    position: number,
+  ) {
+    const { read, client, name } = present(message.requests[position], "within bounds");
     this.#owner = owner;
     this.origin = origin;
+    this.group = message.group;
     this.boot = message.boot;
-    this.sequence = message.sequence;
+    this.sequence = message.sequence + position;
     this.attempt = message.attempt;
-    this.read = message.read;
-    this.client = message.client;
-    this.name = message.name ?? null;
+    this.read = read;
+    this.client = client;
+    this.name = name;
   }
 
   get context(): RequestContext {
@@ -104,28 +117,35 @@ export class ForwardedOperations {
     this.#reads = reads;
   }
 
+  /** Handles the requests of a message like separate messages that arrive in this order. */
   received(from: NodeId, message: ForwardMessage, isDiskUnhealthy: boolean): void {
-    const { boot, sequence, attempt, floor, operation, read } = message;
-    const rejection = this.#rejection(from, message, isDiskUnhealthy);
-    if (rejection !== null) {
-      const header = { kind: "forwarded", group: this.#group.id, boot, sequence, attempt } as const;
-      this.#context.outbound.add(from, { ...header, outcome: "refused", ...rejection });
-      return;
+    const { requests, floor } = message;
+    // If the first request is not admitted, no later one may overtake it.
+    const isAdmitted = this.#group.isLeader && this.#admission.admits(from, message);
+    for (let position = 0; position < requests.length; position += 1) {
+      const { operation } = present(requests[position], "within bounds");
+      const sink = new ForwardedSink(this, from, message, position);
+      const rejection = this.#rejection(sink.read, isAdmitted, isDiskUnhealthy);
+      if (rejection === null) this.#start(operation, sink, floor);
+      else this.#reply(sink, "refused", rejection.reply, rejection.leader);
     }
-    let origin = this.#origins.get(from);
+  }
+
+  #start(operation: Operation, sink: ForwardedSink, floor: number): void {
+    const { origin: node, boot, sequence } = sink;
+    let origin = this.#origins.get(node);
     if (origin === undefined || origin.boot < boot) {
       origin = { boot, running: new SequenceMap(), writes: 0, loggedRead: 0 };
-      this.#origins.set(from, origin);
+      this.#origins.set(node, origin);
     }
-    const name = { node: from, boot, sequence, floor };
+    const name = { node, boot, sequence, floor };
     if (origin.boot > boot || origin.running.has(sequence)) {
       // The origin cancels a write by resending its sequence number with a no-op.
       if (isNoOp(operation)) this.#proposals.cancel(name);
       return;
     }
-    const sink = new ForwardedSink(this, from, message);
     origin.running.add(sequence, sink);
-    if (!read) {
+    if (!sink.read) {
       origin.writes += 1;
       this.#context.load.add(1, this.#proposals.building().addForwarded(operation, sink, name));
       return;
@@ -138,22 +158,15 @@ export class ForwardedOperations {
   }
 
   /** Sends the reply, unless the origin has restarted in the meantime. */
-  finish(sink: ForwardedSink, outcome: ForwardedMessage["outcome"], reply: Reply): void {
-    if (!this.forget(sink)) return;
-    const { origin, boot, sequence, attempt } = sink;
-    const bytes = replyBytes(reply, PEER_REPLY_BYTES_MAX);
-    const isLong = bytes > PEER_REPLY_BYTES_MAX;
-    if (bytes > LARGE_REPLY_BYTES) this.#budgets.sentLargeReply(origin);
-    this.#context.outbound.add(origin, {
-      kind: "forwarded",
-      group: this.#group.id,
-      boot,
-      sequence,
-      attempt,
-      outcome,
-      reply: isLong ? errors.REPLY_TOO_LONG : reply,
-      leader: this.#group.leader,
-    });
+  finish(sink: ForwardedSink, outcome: Outcome, reply: Reply): void {
+    if (this.forget(sink)) this.#reply(sink, outcome, reply, this.#group.leader);
+  }
+
+  #reply(sink: ForwardedSink, outcome: Outcome, whole: Reply, leader: NodeId): void {
+    const bytes = replyBytes(whole, PEER_REPLY_BYTES_MAX);
+    const reply = bytes > PEER_REPLY_BYTES_MAX ? errors.REPLY_TOO_LONG : whole;
+    if (bytes > LARGE_REPLY_BYTES) this.#budgets.sentLargeReply(sink.origin);
+    this.#context.outbound.reply(sink, { outcome, leader, reply, bytes });
   }
 
   /** Stops tracking the operation. Returns false if it was no longer tracked. */
@@ -167,16 +180,16 @@ export class ForwardedOperations {
 
   /** Returns null if the operation is accepted. If `leader` is this node, the origin gives the error to its client. */
   #rejection(
-    from: NodeId,
-    message: ForwardMessage,
+    read: boolean,
+    isAdmitted: boolean,
     isDiskUnhealthy: boolean,
   ): { reply: Reply; leader: NodeId } | null {
     const { self, load, isStopping } = this.#context;
     const { isLeader, leader, diskRefusal } = this.#group;
     if (!isLeader) return { reply: errors.NOT_LEADING, leader };
-    if (!this.#admission.admits(from, message)) return { reply: errors.NOT_LEADING, leader: 0 };
+    if (!isAdmitted) return { reply: errors.NOT_LEADING, leader: 0 };
     if (diskRefusal !== null && !isStopping) {
-      return message.read ? null : { reply: diskRefusal, leader: self };
+      return read ? null : { reply: diskRefusal, leader: self };
     }
     // This node is about to transfer the leadership.
     if (isStopping || isDiskUnhealthy) return { reply: errors.NOT_LEADING, leader: 0 };

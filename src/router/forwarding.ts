@@ -6,6 +6,9 @@
  *                                                 └──┘ resend all, in order: after a new leader,
  *                                                      a new connection, a rejection or silence
  *
+ * The requests of one turn share a message, but each keeps its own sequence number and is answered, rejected, cancelled
+ * or timed out on its own.
+ *
  * There is one queue per group, which preserves the order of each connection's commands. The state machine recognises a
  * resent write by its sequence number and executes it only once. A resent read runs again, so it fails if it might have
  * seen a later write of its own connection.
@@ -17,14 +20,18 @@
 import { present, unreachable } from "../base/assert.ts";
 import { backOff } from "../base/backoff.ts";
 import type { GroupId, Millis, NodeId } from "../base/ids.ts";
-import { FORWARDED_OPERATIONS_MAX, STRANGER_WAIT_MS } from "../base/limits.ts";
+import {
+  FORWARDED_OPERATIONS_MAX,
+  PEER_BODY_SPLIT_BYTES,
+  STRANGER_WAIT_MS,
+} from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import { SequenceMap } from "../base/sequence-map.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import { downgrade } from "../machine/legacy/json-commands.ts";
 import type { Operation } from "../machine/operation.ts";
-import type { ForwardedMessage } from "../wire/peer-messages.ts";
+import type { ForwardedMessage, ForwardMessage, PeerRequest } from "../wire/peer-messages.ts";
 import type { ReplySink } from "../group/request.ts";
 import { IGNORE_REPLY } from "../group/request.ts";
 import { isHeavy } from "../machine/operations/heavy.ts";
@@ -94,6 +101,19 @@ class PendingForward implements SentRequest, OrderedRequest {
     if (this.read || this.#isCancelled || this.context?.isAbandoned !== true) return false;
     this.#isCancelled = true;
     return true;
+  }
+
+  /** Counts another copy, and returns it in the form that a leader of this feature level reads. */
+  nextAttempt(level: number): PeerRequest {
+    this.exposures += 1;
+    this.attempts += 1;
+    const { read, operation, context } = this;
+    return {
+      read,
+      operation: downgrade(operation, level),
+      client: read || level < FEATURES.clientIdentity ? "" : (context?.client ?? ""),
+      name: read || operation === NO_OP ? null : (context?.name ?? null),
+    };
   }
 
   /** Handles the leader's reply to the given attempt. */
@@ -232,7 +252,7 @@ export class ForwardQueue implements ForwardPort {
       this.#mustResend = false;
       this.#progressTick = this.#context.tick;
       this.#markDoubtful(this.#settledWrite);
-      for (const item of this.#sentInOrder()) this.#send(leader, item);
+      this.#send(leader, [...this.#sentInOrder()]);
     }
     if (this.held || this.#unsent.length === 0) return;
     // The state machine would reject operations from a node that is not a member.
@@ -242,24 +262,25 @@ export class ForwardQueue implements ForwardPort {
       this.#silences = 0;
     }
     const sentMs = Math.floor(this.#context.clock.boottimeMs());
-    let sent = 0;
-    for (; sent < this.#unsent.length && this.#windowHasRoom; sent += 1) {
-      const item = present(this.#unsent[sent], "within bounds");
+    const items = this.#unsent;
+    this.#unsent = items.splice(this.#windowRoom);
+    for (const item of items) {
       item.sentMs = sentMs;
       this.#assignSequence(item);
-      this.#send(leader, item);
     }
-    this.#unsent = sent === this.#unsent.length ? [] : this.#unsent.slice(sent);
+    this.#send(leader, items);
   }
 
   /** Handles a message that the transport dropped, and that the leader therefore cannot have received. */
-  notSent(sequence: number): void {
-    const item = this.#sent.get(sequence);
-    if (item === undefined) return;
-    item.exposures -= 1;
-    this.#mustResend = true;
-    this.#resendFromTick = this.#context.tick + 1;
-    if (!item.read) this.#markDoubtful(sequence);
+  notSent({ sequence: first, requests }: ForwardMessage): void {
+    for (let sequence = first; sequence < first + requests.length; sequence += 1) {
+      const item = this.#sent.get(sequence);
+      if (item === undefined) continue;
+      item.exposures -= 1;
+      this.#mustResend = true;
+      this.#resendFromTick = this.#context.tick + 1;
+      if (!item.read) this.#markDoubtful(sequence);
+    }
   }
 
   /** Checks whether a later write may have run before the latest attempt of this read. */
@@ -273,15 +294,18 @@ export class ForwardQueue implements ForwardPort {
 
   received(from: NodeId, message: ForwardedMessage): void {
     if (message.boot !== this.#context.boot) return;
-    const item = this.#sent.get(message.sequence);
-    if (item === undefined) {
-      this.#unconfirmed.releaseThrough("sequence", message.sequence);
-      return;
+    let { sequence } = message;
+    for (const reply of message.replies) {
+      const item = this.#sent.get(sequence);
+      if (item === undefined) this.#unconfirmed.releaseThrough("sequence", sequence);
+      else {
+        this.#progressTick = this.#context.tick;
+        this.#silences = 0;
+        if (message.outcome === "reply") this.#answered(item, reply, message.attempt);
+        else this.#refused(from, item, message, reply);
+      }
+      sequence += 1;
     }
-    this.#progressTick = this.#context.tick;
-    this.#silences = 0;
-    if (message.outcome === "reply") this.#answered(item, message.reply, message.attempt);
-    else this.#refused(from, item, message);
   }
 
   sentMsOf(sequence: number): Millis | null {
@@ -358,7 +382,7 @@ export class ForwardQueue implements ForwardPort {
   proposeNoOp(): void {
     if (this.#noOp !== null || this.#leader === 0) return;
     if (!this.#context.outbound.isConnected(this.#leader) || this.#mustResend) return;
-    if (!this.#windowHasRoom) return;
+    if (this.#windowRoom === 0) return;
     const sinceTick = this.#context.tick;
     const noOp = new PendingForward(this, {
       operation: NO_OP,
@@ -369,7 +393,7 @@ export class ForwardQueue implements ForwardPort {
     this.#noOp = noOp;
     this.#load.add(1, noOp.bytes);
     this.#assignSequence(noOp);
-    this.#send(this.#leader, noOp);
+    this.#send(this.#leader, [noOp]);
   }
 
   /** `graceTicks` extends the timeout of the requests that were sent. */
@@ -421,7 +445,10 @@ export class ForwardQueue implements ForwardPort {
   #cancelAbandoned(): void {
     const leader = this.#leader;
     if (leader === 0 || this.#mustResend || !this.#context.outbound.isConnected(leader)) return;
-    for (const item of this.#sentInOrder()) if (item.cancelIfAbandoned()) this.#send(leader, item);
+    this.#send(
+      leader,
+      [...this.#sentInOrder()].filter((item) => item.cancelIfAbandoned()),
+    );
   }
 
   /** If the local disk has failed, the error names it: failed disks are the likely reason why there is no leader. */
@@ -468,35 +495,47 @@ export class ForwardQueue implements ForwardPort {
     this.#sent.add(item.sequence, item);
   }
 
-  #send(leader: NodeId, item: PendingForward): void {
-    const { boot, tick, requestTicks, timings, outbound } = this.#context;
-    const { sequence, read, operation } = item;
-    const deadlineMs = Math.max(0, item.sinceTick + requestTicks - tick) * timings.tickMs;
+  /** Sends requests in the order of their sequence numbers, with one message for each range that has the same attempt. */
+  #send(leader: NodeId, items: readonly PendingForward[]): void {
+    const { boot, tick, requestTicks, timings, outbound, traces } = this.#context;
     const level = outbound.featureLevelOf(leader);
-    item.exposures += 1;
-    item.attempts += 1;
-    outbound.add(leader, {
-      kind: "forward",
-      group: this.#group,
-      boot,
-      sequence,
-      attempt: item.attempts,
-      floor: this.#floor,
-      read,
-      deadlineMs,
-      operation: downgrade(operation, level),
-      client: read || level < FEATURES.clientIdentity ? undefined : item.context?.client,
-      name: read || operation === NO_OP ? undefined : (item.context?.name ?? undefined),
-    });
-    if (this.#context.traces) item.context?.trace?.reached("forwarded", { node: leader });
+    const lengthMax = outbound.batchLengthMax(leader);
+    for (let next = 0; next < items.length;) {
+      const { sequence, attempts, sinceTick } = present(items[next], "within bounds");
+      const requests: PeerRequest[] = [];
+      let bytes = 0;
+      for (
+        ;
+        next < items.length && requests.length < lengthMax && bytes < PEER_BODY_SPLIT_BYTES;
+        next += 1
+      ) {
+        const item = present(items[next], "within bounds");
+        if (item.sequence !== sequence + requests.length || item.attempts !== attempts) break;
+        const request = item.nextAttempt(level);
+        requests.push(request);
+        bytes += item.bytes + request.client.length;
+        if (traces) item.context?.trace?.reached("forwarded", { node: leader });
+      }
+      const message: ForwardMessage = {
+        kind: "forward",
+        group: this.#group,
+        boot,
+        sequence,
+        attempt: attempts + 1,
+        floor: this.#floor,
+        deadlineMs: Math.max(0, sinceTick + requestTicks - tick) * timings.tickMs,
+        requests,
+      };
+      outbound.add(leader, message, bytes);
+    }
   }
 
   /**
-   * True if another request may be sent. The state machine stores replies for a limited window of sequence numbers,
-   * starting at the oldest unanswered one.
+   * The number of further requests that may be sent. The state machine stores replies for a limited window of sequence
+   * numbers, starting at the oldest unanswered one.
    */
-  get #windowHasRoom(): boolean {
-    return this.#nextSequence - this.#floor < FORWARDED_OPERATIONS_MAX;
+  get #windowRoom(): number {
+    return FORWARDED_OPERATIONS_MAX - (this.#nextSequence - this.#floor);
   }
 
   /** The caller may settle requests during the iteration. */
@@ -507,8 +546,8 @@ export class ForwardQueue implements ForwardPort {
     }
   }
 
-  #refused(from: NodeId, item: PendingForward, message: ForwardedMessage): void {
-    const { attempt, reply, leader } = message;
+  #refused(from: NodeId, item: PendingForward, message: ForwardedMessage, reply: Reply): void {
+    const { attempt, leader } = message;
     // Duplicate and reordered rejections are ignored. That can only overestimate `exposures`, which is safe: the client
     // then gets UNKNOWN instead of a definite error.
     if (attempt <= item.refusedAttempt || attempt > item.attempts) return;

@@ -6,11 +6,7 @@
  * body             = version:u8 (1)  count:varint  message × count
  * message          = code:u8  the fields of its kind
  * paxos            = group  the consensus message, see consensus-codec.ts
- * forward          = group  boot:varint  sequence:varint  attempt:varint  behind:varint
- *                    purpose:u8 (0 write, 1 read, 2 write of a client, 3 named write)  deadlineMs:number
- *                    operation, see machine/operations/  [client:text]  [name, see name-codec.ts]
- * forwarded        = group  boot:varint  sequence:varint  attempt:varint
- *                    outcome:u8 (0 reply, 1 refused)  leader:u8  reply, see reply-codec.ts
+ * forward, forwarded: see forward-codec.ts
  * snapshot-request = group  index:varint
  * snapshot-chunk   = group  transfer:varint  index:varint  appliedIndex:varint  length:varint  meta
  *                    count:varint  (gap:varint  length:varint  bytes) × count  last:u8 (0 or 1)
@@ -27,8 +23,8 @@
  * log-end          = logEnd:varint
  * summary, query, feed-poll and the other messages of placement: see remote-codec.ts
  * ```
- * `group` is a varint, `behind` is the sequence number minus the floor, and `gap` is the number of row IDs skipped
- * since the previous row. This codec is about four times as fast as msgpackr, and validates as it decodes.
+ * `group` is a varint, and `gap` is the number of row IDs skipped since the previous row. This codec is about
+ * four times as fast as msgpackr, and validates as it decodes.
  *
  * Nodes of different releases communicate during an upgrade, so never change the meaning of a code. A new message
  * needs an unused code, and may be sent only to nodes whose feature level supports it (`Outbound.featureLevelOf`).
@@ -43,31 +39,17 @@ import {
   VALUE_BYTES_MAX,
 } from "../base/limits.ts";
 import type { GroupId } from "../base/ids.ts";
-import { isWrite, readOperation, writeOperation } from "../machine/operations/table.ts";
 import { nativeLatin1 } from "../resp/latin-buffer.ts";
 import { readPaxosMessage, writePaxosMessage } from "./consensus-codec.ts";
-import {
-  readDb,
-  readFlag,
-  readTexts,
-  readWord,
-  writeDb,
-  writeFlag,
-  writeOptionalNode,
-  writeTexts,
-  writeWord,
-} from "../base/fields.ts";
-import { readName, writeName } from "./name-codec.ts";
+import { readDb, readFlag, readTexts, writeDb, writeFlag, writeTexts } from "../base/fields.ts";
+import { readForward, readForwarded, writeForward, writeForwarded } from "./forward-codec.ts";
 import type { PeerMessage, PublishMessage, SnapshotRow } from "./peer-messages.ts";
+import { batchLength } from "./peer-messages.ts";
 import { REMOTE_ROWS } from "./remote-codec.ts";
 import { readReply, writeReply } from "./reply-codec.ts";
 
 /** The format version of the message batches (bodies) that nodes exchange. */
 export const PEER_VERSION = 1;
-
-const PURPOSES = ["write", "read", "client-write", "named-write"] as const;
-
-const OUTCOMES = ["reply", "refused"] as const;
 
 /** A message has a code and at least one field. */
 const LEAST_MESSAGE_BYTES = 2;
@@ -79,9 +61,11 @@ const LEAST_ROW_BYTES = 2;
 interface Row<Shape> {
   /** The first byte of the message. Never change or reuse a code. */
   readonly code: number;
+  /** Replaces `code` if the message has several requests or replies. */
+  readonly batchCode?: number;
   write(writer: ByteWriter, message: Shape): void;
   /** The inverse of `write`. May return null if the reader has failed. */
-  read(reader: ByteReader): Shape | null;
+  read(reader: ByteReader, isBatch: boolean): Shape | null;
 }
 
 const ROWS: {
@@ -101,82 +85,15 @@ const ROWS: {
   },
   forward: {
     code: 2,
-    write(writer, message) {
-      const { group, boot, sequence, attempt, floor, read, deadlineMs, operation } = message;
-      const client = read ? undefined : message.client;
-      const name = read ? undefined : message.name;
-      writer.varint(group);
-      writer.varint(boot);
-      writer.varint(sequence);
-      writer.varint(attempt);
-      writer.varint(sequence - floor);
-      const unnamed = read ? "read" : client === undefined ? "write" : "client-write";
-      writeWord(writer, PURPOSES, name === undefined ? unnamed : "named-write");
-      writer.number(Math.max(0, deadlineMs));
-      writeOperation(writer, operation);
-      if (client !== undefined || name !== undefined) writer.text(client ?? "");
-      if (name !== undefined) writeName(writer, name, null);
-    },
-    read(reader) {
-      const group = readGroup(reader);
-      const boot = reader.varint();
-      const sequence = reader.varint();
-      const attempt = reader.varint();
-      const floor = sequence - reader.varint();
-      const purpose = readWord(reader, PURPOSES);
-      const read = purpose === "read";
-      const deadlineMs = reader.number();
-      const operation = readOperation(reader, reader.u8());
-      if (operation === null || floor < 0 || deadlineMs < 0) reader.fail();
-      if (operation === null || (read && isWrite(operation))) reader.fail();
-      const client = read || purpose === "write" ? undefined : reader.repeatedText();
-      const name = purpose === "named-write" ? readName(reader, null) : undefined;
-      if (operation === null || reader.failed()) return null;
-      const kind = "forward";
-      // Separate literals, because a spread is slow.
-      if (name !== undefined) {
-        return {
-          kind,
-          group,
-          boot,
-          sequence,
-          attempt,
-          floor,
-          read,
-          deadlineMs,
-          operation,
-          client,
-          name,
-        };
-      }
-      return client === undefined
-        ? { kind, group, boot, sequence, attempt, floor, read, deadlineMs, operation }
-        : { kind, group, boot, sequence, attempt, floor, read, deadlineMs, operation, client };
-    },
+    batchCode: 29,
+    write: writeForward,
+    read: (reader, isBatch) => readForward(reader, readGroup(reader), isBatch),
   },
   forwarded: {
     code: 3,
-    write(writer, { group, boot, sequence, attempt, outcome, reply, leader }) {
-      writer.varint(group);
-      writer.varint(boot);
-      writer.varint(sequence);
-      writer.varint(attempt);
-      writeWord(writer, OUTCOMES, outcome);
-      writeOptionalNode(writer, leader);
-      writeReply(writer, reply);
-    },
-    read(reader) {
-      return {
-        kind: "forwarded",
-        group: readGroup(reader),
-        boot: reader.varint(),
-        sequence: reader.varint(),
-        attempt: reader.varint(),
-        outcome: readWord(reader, OUTCOMES),
-        leader: reader.u8(),
-        reply: readReply(reader),
-      };
-    },
+    batchCode: 30,
+    write: writeForwarded,
+    read: (reader, isBatch) => readForwarded(reader, readGroup(reader), isBatch),
   },
   "snapshot-request": {
     code: 4,
@@ -356,7 +273,7 @@ export function encodePeerBody(writer: ByteWriter, messages: readonly PeerMessag
   writer.varint(messages.length);
   for (const message of messages) {
     const row: AnyRow = ROWS[message.kind];
-    writer.u8(row.code);
+    writer.u8(batchLength(message) > 1 ? (row.batchCode ?? row.code) : row.code);
     row.write(writer, message);
   }
 }
@@ -377,6 +294,7 @@ export function decodePeerBody(bytes: Uint8Array): readonly PeerMessage[] | stri
   if (reader.failed()) return "the body is cut off, or claims more messages than it has bytes for";
   if (count > PEER_BODY_MESSAGES_MAX) return `the body claims ${count} messages`;
   const messages: PeerMessage[] = [];
+  let total = 0;
   for (let index = 0; index < count; index++) {
     const code = reader.u8();
     const row = ROW_OF_CODE[code];
@@ -384,10 +302,13 @@ export function decodePeerBody(bytes: Uint8Array): readonly PeerMessage[] | stri
       if (reader.failed()) return `the body ends before message ${index + 1} of ${count}`;
       return `message ${index + 1} has the kind ${code}, unknown to this version of Paxlock`;
     }
-    const message = row.read(reader);
+    const message = row.read(reader, code !== row.code);
     if (message === null || reader.failed()) {
       return `message ${index + 1} of ${count} is cut off or malformed (kind ${code})`;
     }
+    total += batchLength(message);
+    if (total > PEER_BODY_MESSAGES_MAX)
+      return "the batches of the body have too many requests or replies";
     messages.push(message);
   }
   if (!reader.finished()) return `${reader.remaining} bytes are left after the last message`;
@@ -441,8 +362,10 @@ function readRows(reader: ByteReader): SnapshotRow[] {
 function rowsByCode(): (AnyRow | undefined)[] {
   const rows: (AnyRow | undefined)[] = [];
   for (const row of Object.values<AnyRow>(ROWS)) {
-    assert(rows[row.code] === undefined, `message code ${row.code} is used once`);
-    rows[row.code] = row;
+    for (const code of row.batchCode === undefined ? [row.code] : [row.code, row.batchCode]) {
+      assert(rows[code] === undefined, `message code ${code} is used once`);
+      rows[code] = row;
+    }
   }
   return rows;
 }

@@ -21,45 +21,56 @@ export interface ConsensusMessage {
   readonly message: PaxosMessage;
 }
 
+/** One operation of a {@link ForwardMessage}. */
+export interface PeerRequest {
+  /** True for a read-only operation, which needs no log entry. */
+  readonly read: boolean;
+  readonly operation: Operation;
+  /** The client that sent a write, or "". It needs the feature `clientIdentity`. */
+  readonly client: ClientIdentity;
+  /** The name of a write from an agent. It needs the feature `receipts`. */
+  readonly name: CommandName | null;
+}
+
 /**
- * An operation for the group's leader. The sender retries with the same boot and sequence number until it
- * receives a reply or the deadline passes.
+ * Requests with consecutive sequence numbers for the group's leader. The sender retries each request with the same boot
+ * and sequence number until it receives a reply or the deadline passes.
  */
 export interface ForwardMessage {
   readonly kind: "forward";
   readonly group: GroupId;
-  /** The sender's boot counter. `sequence` numbers the operations that it sends to the group during that boot. */
+  /** The sender's boot counter. Sequence numbers count the requests that it sends to the group during that boot. */
   readonly boot: number;
+  /** The sequence number of the first request. */
   readonly sequence: number;
-  /** The attempt number, starting at 1. A rejection states which attempt it applies to. */
+  /** The attempt number of all requests, starting at 1. A rejection states which attempt it applies to. */
   readonly attempt: number;
   /** The lowest sequence number for which the sender still needs a reply; at most `sequence`. */
   readonly floor: number;
-  /** True for a read-only operation, which needs no log entry. */
-  readonly read: boolean;
-  /** The time remaining until the deadline. It is a duration because the nodes' clocks differ. */
+  /** The time remaining until the first request's deadline. It is a duration because the nodes' clocks differ. */
   readonly deadlineMs: Millis;
-  readonly operation: Operation;
-  /** The client that sent a write. Set it only if the receiver has the feature `clientIdentity`. */
-  readonly client?: ClientIdentity | undefined;
-  /** The name of a write from an agent. It needs the feature `receipts`. */
-  readonly name?: CommandName | undefined;
+  /** Not empty. More than one request needs the feature `forwardBatches`. */
+  readonly requests: readonly PeerRequest[];
 }
 
-/** The reply to a {@link ForwardMessage}. */
+/** The replies to forwarded requests with consecutive sequence numbers. They need not be of one {@link ForwardMessage}. */
 export interface ForwardedMessage {
   readonly kind: "forwarded";
   readonly group: GroupId;
   readonly boot: number;
+  /** The sequence number of the first request. */
   readonly sequence: number;
   /** The number of the attempt that this message replies to. */
   readonly attempt: number;
-  /** `refused` means that the replying node has not executed the operation and will not do so. */
+  /** `refused` means that the replying node has not executed the operations and will not do so. */
   readonly outcome: "reply" | "refused";
-  /** The reply for the client, or the reason if the operation was refused. */
-  readonly reply: Reply;
-  /** For a refused operation, the leader according to the replying node, or 0 if unknown. */
+  /** For refused operations, the leader according to the replying node, or 0 if unknown. */
   readonly leader: NodeId;
+  /**
+   * The replies for the clients, or the reasons if the operations were refused. Not empty. More than one reply needs the
+   * feature `forwardBatches`.
+   */
+  readonly replies: readonly Reply[];
 }
 
 /**
@@ -204,3 +215,9 @@ export type PeerMessage =
   | SubscriptionsReplyMessage
   | LogEndMessage
   | RemoteMessage;
+
+/** Returns the number of requests or replies in a batch, and 1 for any other message. */
+export function batchLength(message: PeerMessage): number {
+  if (message.kind === "forward") return message.requests.length;
+  return message.kind === "forwarded" ? message.replies.length : 1;
+}

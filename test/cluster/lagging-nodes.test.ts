@@ -177,8 +177,9 @@ suite("cluster/lagging nodes", (test) => {
     const beforeAdding = world.leader(0).group(0).paxos.chosenIndex;
     assert.is(world.answered(world.leader(0).admin("paxos.addnode", "4", "host:4")), OK);
     const send = (attempt: number): void => {
-      const header = { group: 1, boot: 1, sequence: 1, floor: 1, read: false, deadlineMs: 5_000 };
-      deliver(leader, 4, { kind: "forward", ...header, attempt, operation: APPEND });
+      const header = { group: 1, boot: 1, sequence: 1, floor: 1, deadlineMs: 5_000 };
+      const requests = [{ read: false, operation: APPEND, client: "", name: null }];
+      deliver(leader, 4, { kind: "forward", ...header, attempt, requests });
       world.pass(20);
     };
     const listed = (): number => leader.group(1).summary.clusterNodes.length;

@@ -20,10 +20,12 @@ function append(key: string, value: string): Operation {
   return { kind: "append", db: 0, key, value };
 }
 
-/** Returns the attempt number of each forward message that a node has sent. */
+/** Returns the attempt number of each request that a node has forwarded. */
 function attemptsOf({ sent }: TestNode): number[] {
   return sent.flatMap(({ messages }) =>
-    messages.flatMap((message) => (message.kind === "forward" ? [message.attempt] : [])),
+    messages.flatMap((message) =>
+      message.kind === "forward" ? message.requests.map(() => message.attempt) : [],
+    ),
   );
 }
 
@@ -308,7 +310,7 @@ suite("replica/cluster", (test) => {
       sequence: 1,
       attempt: 2,
       outcome: "refused",
-      reply: errorReply("TRYAGAIN too much; nothing was changed"),
+      replies: [errorReply("TRYAGAIN too much; nothing was changed")],
       leader: leader.id,
     } as const;
     const body = new ByteWriter();

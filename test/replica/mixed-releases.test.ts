@@ -13,7 +13,7 @@ function kindsSent(from: TestNode, peer: TestNode): string[] {
   const operations = from.sent
     .flatMap(({ to, messages }) => (to === peer.id ? messages : []))
     .flatMap((each) => {
-      if (each.kind === "forward") return [each.operation];
+      if (each.kind === "forward") return each.requests.map(({ operation }) => operation);
       if (each.kind !== "paxos" || each.message.kind !== "accept") return [];
       return decodeEntry(each.message.value)?.operations ?? [];
     });

@@ -62,7 +62,9 @@ function proposalsOf({ sent }: TestNode): Proposal[] {
 /** The kinds of the operations that a node has forwarded. */
 function forwardedBy({ sent }: TestNode): string[] {
   return sent.flatMap(({ messages }) =>
-    messages.flatMap((each) => (each.kind === "forward" ? [each.operation.kind] : [])),
+    messages.flatMap((each) =>
+      each.kind === "forward" ? each.requests.map(({ operation }) => operation.kind) : [],
+    ),
   );
 }
 

@@ -254,7 +254,7 @@ suite("router/elements-left", (test) => {
     world.pass(4_000);
 
     const sent = node.sent.flatMap(({ messages }) => messages);
-    const questions = sent.filter(({ kind }) => kind === "forward").length;
+    const questions = sent.flatMap((each) => (each.kind === "forward" ? each.requests : [])).length;
     assert.ok(questions > 0 && questions < 5, `${questions} questions`);
   });
 

@@ -24,7 +24,11 @@ function lose(leader: TestNode, kind: Operation["kind"]): { readonly lost: () =>
     const isIt =
       lost === 0 &&
       typeof messages !== "string" &&
-      messages.some((message) => message.kind === "forward" && message.operation.kind === kind);
+      messages.some(
+        (message) =>
+          message.kind === "forward" &&
+          message.requests.some(({ operation }) => operation.kind === kind),
+      );
     if (isIt) lost += 1;
     else received(from, body);
   };

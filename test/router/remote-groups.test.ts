@@ -375,7 +375,8 @@ suite("router/remote-groups", (test) => {
     world.pass(200);
 
     assert.equal(invalidated, []);
-    const { sequence } = present(sent(world, "forward", world.leader(1).id).at(-1), "it was sent");
+    const last = present(sent(world, "forward", world.leader(1).id).at(-1), "it was sent");
+    const sequence = last.sequence + last.requests.length - 1;
     assert.is(world.node(REMOTE).core.group(1).forwards.witnessOf(sequence), null);
   });
 

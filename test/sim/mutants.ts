@@ -651,10 +651,43 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "what is sent again gets a new sequence",
     file: "router/forwarding.ts",
-    find: "for (const item of this.#sentInOrder()) this.#send(leader, item);",
+    find: "this.#send(leader, [...this.#sentInOrder()]);",
     replace:
-      "for (const item of [...this.#sentInOrder()]) {\n        this.#sent.delete(item.sequence);\n        this.#assignSequence(item);\n        this.#send(leader, item);\n      }",
+      "for (const item of [...this.#sentInOrder()]) {\n        this.#sent.delete(item.sequence);\n        this.#assignSequence(item);\n        this.#send(leader, [item]);\n      }",
     known: "mutant-2",
+  },
+  {
+    title: "a forwarded batch ignores a gap in its sequence numbers",
+    file: "router/forwarding.ts",
+    find: "item.sequence !== sequence + requests.length || ",
+    replace: "",
+    flags: ["--faults=network"],
+  },
+  {
+    title: "a forwarded batch mixes attempts",
+    file: "router/forwarding.ts",
+    find: " || item.attempts !== attempts",
+    replace: "",
+    scenario: { file: "replica/forward-batches.test.ts", title: "different attempts" },
+  },
+  {
+    title: "the reply to a forwarded request joins a batch of other sequence numbers",
+    file: "group/outbound.ts",
+    find: "open.sequence + open.replies.length === sequence &&",
+    replace: "",
+  },
+  {
+    title: "the reply to a forwarded request joins a batch of another group",
+    file: "group/outbound.ts",
+    find: "open.group === group &&",
+    replace: "",
+    scenario: { file: "group/outbound.test.ts", title: "another header" },
+  },
+  {
+    title: "a forwarded batch is sent to an older release",
+    file: "group/outbound.ts",
+    find: "this.featureLevelOf(to) >= FEATURES.forwardBatches",
+    replace: "to > 0",
   },
   {
     title: "a read that is sent again shows a later write of its pipeline",

@@ -32,6 +32,7 @@ import type { ConnectionUser } from "./clients/lock-connection.ts";
 import { SimConnection } from "./clients/lock-connection.ts";
 import type { Network } from "./host/network.ts";
 import { NodeClock } from "./host/node-clock.ts";
+import { OLDER_LEVEL, rejectNewerMessages } from "./older-release.ts";
 import type { GroupWitness } from "./observe.ts";
 import { observeMachine, observePaxos } from "./observe.ts";
 import { SimProcess } from "./host/process.ts";
@@ -156,7 +157,10 @@ export class SimNode {
     this.ppm = options.ppm;
     this.#wallMs = WALL_START_MS + this.#random.below(100_000);
     this.#clock = this.#newClock();
-    this.#featureLevel = world.cluster.founders.includes(this.id) ? FEATURE_LEVEL : NEWER_LEVEL;
+    const initialLevel = this.#random.split("older release").chance(1, 4)
+      ? OLDER_LEVEL
+      : FEATURE_LEVEL;
+    this.#featureLevel = world.cluster.founders.includes(this.id) ? initialLevel : NEWER_LEVEL;
   }
 
   get up(): boolean {
@@ -285,6 +289,7 @@ export class SimNode {
       for (const group of recoverGroups({ ...this.#groupOptions(), recovery })) {
         core.addGroup("mark" in group ? group : this.#observed(group));
       }
+      if (this.#featureLevel === OLDER_LEVEL) rejectNewerMessages(core);
       transport.listen(core);
       const start = (): void => {
         this.#core = core;

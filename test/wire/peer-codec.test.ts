@@ -3,11 +3,20 @@ import * as assert from "uvu/assert";
 import fc from "fast-check";
 import { BugError } from "../../src/base/assert.ts";
 import { ByteWriter } from "../../src/base/bytes.ts";
-import { GROUPS_MAX, PEER_BODY_MESSAGES_MAX } from "../../src/base/limits.ts";
+import {
+  FORWARD_BATCH_REQUESTS_MAX,
+  GROUPS_MAX,
+  PEER_BODY_MESSAGES_MAX,
+} from "../../src/base/limits.ts";
 import { EVENT_KINDS } from "../../src/machine/events.ts";
 import type { PaxosMessage } from "../../src/paxos/messages.ts";
 import { decodePeerBody, encodePeerBody } from "../../src/wire/peer-codec.ts";
-import type { ForwardMessage, PeerMessage } from "../../src/wire/peer-messages.ts";
+import type {
+  ForwardedMessage,
+  ForwardMessage,
+  PeerMessage,
+  PeerRequest,
+} from "../../src/wire/peer-messages.ts";
 import { golden } from "../support/golden.ts";
 import { suite } from "../support/suite.ts";
 import { bitFlips, truncations } from "./damage.ts";
@@ -20,6 +29,7 @@ import {
   peerKinds,
   peerMessage,
   peerMessageOf,
+  SAMPLE_NAME,
 } from "./peer-samples.ts";
 import { goldenOfPlacement, sampleEvents, sampleSummary } from "./remote-samples.ts";
 
@@ -33,15 +43,8 @@ function consensus(message: PaxosMessage): PeerMessage {
   return { kind: "paxos", group: 3, message };
 }
 
-const forward: ForwardMessage = {
-  kind: "forward",
-  group: 3,
-  boot: 12,
-  sequence: 1_000_000,
-  attempt: 1,
-  floor: 999_990,
+const write: PeerRequest = {
   read: false,
-  deadlineMs: 5_000,
   operation: {
     kind: "set",
     db: 0,
@@ -53,11 +56,49 @@ const forward: ForwardMessage = {
     expireMs: 30_000,
     answer: "status",
   },
+  client: "",
+  name: null,
+};
+
+const forward: ForwardMessage = {
+  kind: "forward",
+  group: 3,
+  boot: 12,
+  sequence: 1_000_000,
+  attempt: 1,
+  floor: 999_990,
+  deadlineMs: 5_000,
+  requests: [write],
 };
 
 const withClients: readonly PeerMessage[] = [
-  { ...forward, client: "10.0.0.1:5 worker alice" },
+  { ...forward, requests: [{ ...write, client: "10.0.0.1:5 worker alice" }] },
   { kind: "client-admin", id: 7, args: ["PAXOS.REPLICAS", "3"], client: "10.0.0.2:6 " },
+];
+
+const forwarded: ForwardedMessage = {
+  kind: "forwarded",
+  group: 3,
+  boot: 12,
+  sequence: 1_000_000,
+  attempt: 1,
+  outcome: "reply",
+  leader: 2,
+  replies: [1, null, "value"],
+};
+
+const batches: readonly PeerMessage[] = [
+  {
+    ...forward,
+    requests: [
+      write,
+      { ...write, client: "10.0.0.1:5 ", name: SAMPLE_NAME },
+      { read: true, operation: { kind: "get", db: 0, key: "k" }, client: "", name: null },
+      { ...write, client: "10.0.0.1:5 ", name: { ...SAMPLE_NAME, offset: 400 } },
+      write,
+    ],
+  },
+  forwarded,
 ];
 
 const ballot = 258 * 256 + 2;
@@ -238,11 +279,40 @@ suite("wire/peer-codec", (test) => {
       consensus({ kind: "promise", ballot, from: 5, entries: [], next: 4 }),
       consensus({ ...page, kind: "learned", from: 2 ** 53 - 9, entries: [], chosen: 1, cut: 0 }),
       { kind: "snapshot-request", group: GROUPS_MAX, index: 1 },
-      { ...forward, read: true },
+      { ...forward, requests: [{ ...write, read: true }] },
+      { ...forward, requests: [write, { ...write, read: true }] },
+      { ...forward, sequence: Number.MAX_SAFE_INTEGER, requests: [write, write] },
+      { ...forwarded, sequence: Number.MAX_SAFE_INTEGER },
     ];
     for (const message of bad) {
       assert.match(String(decodePeerBody(encode(message))), /malformed/, JSON.stringify(message));
     }
+  });
+
+  test("batches of forwarded requests and of their replies match their golden bytes", () => {
+    const bytes = golden("peer-v1/batches", () => encode(...batches));
+
+    assert.equal(decodePeerBody(bytes), batches);
+    assert.equal(encode(...batches), bytes);
+  });
+
+  test("a damaged batch is refused or is another well-formed body", () => {
+    const bytes = encode(...batches);
+    for (const part of truncations(bytes)) assert.type(decodePeerBody(part), "string");
+    for (const [flipped] of bitFlips(bytes)) {
+      const decoded = decodePeerBody(flipped);
+      if (typeof decoded !== "string") assert.equal(decodePeerBody(encode(...decoded)), decoded);
+    }
+  });
+
+  test("each reply of a batch counts towards the limit of a body", () => {
+    const full = { ...forwarded, replies: new Array<null>(FORWARD_BATCH_REQUESTS_MAX).fill(null) };
+    const most = new Array<PeerMessage>(PEER_BODY_MESSAGES_MAX / FORWARD_BATCH_REQUESTS_MAX).fill(
+      full,
+    );
+
+    assert.type(decodePeerBody(encode(...most)), "object");
+    assert.match(String(decodePeerBody(encode(...most, forward))), /too many requests or replies/);
   });
 
   test("a negative remaining time is encoded as 0", () => {
@@ -270,13 +340,16 @@ suite("wire/peer-codec", (test) => {
         sequence: 0,
         attempt: 0,
         outcome: "reply",
-        reply: 1,
+        replies: [1],
         leader: 256,
       },
       { ...chunk, index: 0, meta: value, rows, last: true },
       { ...chunk, index: 1, meta: Uint8Array.of(1), rows: [], last: true },
       consensus({ kind: "learned", from: 5, entries, chosen: 9, cut: 0 }),
       { ...forward, floor: forward.sequence + 1 },
+      { ...forward, requests: [] },
+      { ...forwarded, replies: [] },
+      { ...forwarded, replies: new Array<number>(FORWARD_BATCH_REQUESTS_MAX + 1).fill(1) },
     ];
     for (const message of bad) {
       assert.throws(

@@ -1,11 +1,12 @@
 /** Peer messages to encode: a generator for each kind, and fixed samples. */
+import type { CommandName } from "../../src/base/command-name.ts";
 import { FIRST_TENANT_DATABASE, REDLOCK_LOCKS_DATABASE } from "../../src/base/limits.ts";
 import fc from "fast-check";
 import { errorReply } from "../../src/base/reply.ts";
 import { isWrite } from "../../src/machine/operations/table.ts";
 import type { PaxosMessage } from "../../src/paxos/messages.ts";
 import type { AcceptedEntry } from "../../src/paxos/records.ts";
-import type { PeerMessage, SnapshotRow } from "../../src/wire/peer-messages.ts";
+import type { PeerMessage, PeerRequest, SnapshotRow } from "../../src/wire/peer-messages.ts";
 import { remoteFields } from "./remote-samples.ts";
 import { goldenReply, reply, text } from "./reply-samples.ts";
 import { operation } from "./samples.ts";
@@ -85,16 +86,48 @@ const rows: fc.Arbitrary<readonly SnapshotRow[]> = fc
 
 const group = fc.nat({ max: 1023 });
 
+/** Leaves room for the other sequence numbers of a batch. */
+const firstSequence = sequence.map((value) => Math.min(value, Number.MAX_SAFE_INTEGER - 3));
+
+export const SAMPLE_NAME: CommandName = {
+  user: "alice",
+  stream: "0123456789abcdef",
+  offset: 300,
+  stamp: 1_800_000_000_000,
+  isResent: false,
+  releaseAfter: 100,
+  releaseThrough: 200,
+};
+
+const request: fc.Arbitrary<PeerRequest> = fc
+  .tuple(
+    operation,
+    fc.boolean(),
+    fc.constantFrom("", "10.0.0.1:5 ", "10.0.0.2:6 worker"),
+    fc.constantFrom(null, SAMPLE_NAME, { ...SAMPLE_NAME, user: "bob", isResent: true }),
+  )
+  .map(([sent, read, client, name]) =>
+    read && !isWrite(sent)
+      ? { read, operation: sent, client: "", name: null }
+      : { read: false, operation: sent, client, name },
+  );
+
 const peerFields: { readonly [Kind in PeerMessage["kind"]]: Fields } = {
   paxos: { group, message: fc.oneof(...consensusKinds.map(consensusOf)) },
-  forward: { group, boot: sequence, attempt: sequence, deadlineMs: ms.map(Math.abs), operation },
+  forward: {
+    group,
+    boot: sequence,
+    attempt: sequence,
+    deadlineMs: ms.map(Math.abs),
+    requests: fc.array(request, { minLength: 1, maxLength: 4 }),
+  },
   forwarded: {
     group,
     boot: sequence,
-    sequence,
+    sequence: firstSequence,
     attempt: sequence,
     outcome: fc.constantFrom("reply", "refused"),
-    reply,
+    replies: fc.array(reply, { minLength: 1, maxLength: 4 }),
     leader: fc.nat({ max: 255 }),
   },
   "snapshot-request": { group, index: indexOrNone },
@@ -137,11 +170,10 @@ export const peerKinds = Object.keys(peerFields) as PeerMessage["kind"][];
 export function peerMessageOf(kind: PeerMessage["kind"]): fc.Arbitrary<PeerMessage> {
   const parts = fc.record({ kind: fc.constant(kind), ...peerFields[kind] }, plain);
   if (kind === "forward") {
-    const whole = fc.tuple(parts, sequence, sequence, fc.boolean()).map(([rest, a, b, read]) => ({
+    const whole = fc.tuple(parts, firstSequence, firstSequence).map(([rest, a, b]) => ({
       ...rest,
       sequence: Math.max(a, b),
       floor: Math.min(a, b),
-      read: read && !isWrite((rest as unknown as { operation: never }).operation),
     }));
     return whole as unknown as fc.Arbitrary<PeerMessage>;
   }
@@ -207,9 +239,15 @@ export const goldenBody: readonly PeerMessage[] = [
     sequence: 123_456,
     attempt: 1,
     floor: 123_400,
-    read: false,
     deadlineMs: 4_999.75,
-    operation: { kind: "delete", db: 0, keys: ["lock:orders"] },
+    requests: [
+      {
+        read: false,
+        operation: { kind: "delete", db: 0, keys: ["lock:orders"] },
+        client: "",
+        name: null,
+      },
+    ],
   },
   {
     kind: "forward",
@@ -218,9 +256,10 @@ export const goldenBody: readonly PeerMessage[] = [
     sequence: 0,
     attempt: 300,
     floor: 0,
-    read: true,
     deadlineMs: 0,
-    operation: { kind: "get", db: 15, key: "k" },
+    requests: [
+      { read: true, operation: { kind: "get", db: 15, key: "k" }, client: "", name: null },
+    ],
   },
   {
     kind: "forwarded",
@@ -229,7 +268,7 @@ export const goldenBody: readonly PeerMessage[] = [
     sequence: 123_456,
     attempt: 1,
     outcome: "reply",
-    reply: goldenReply,
+    replies: [goldenReply],
     leader: 0,
   },
   {
@@ -239,7 +278,7 @@ export const goldenBody: readonly PeerMessage[] = [
     sequence: 123_457,
     attempt: 2,
     outcome: "refused",
-    reply: errorReply("TRYAGAIN not the leader"),
+    replies: [errorReply("TRYAGAIN not the leader")],
     leader: 255,
   },
   { kind: "snapshot-request", group: 2, index: 500 },

@@ -54,7 +54,11 @@ suite("wire/receipt formats", (test) => {
   test("a forwarded named write matches its golden bytes", () => {
     const head = { kind: "forward", group: 1, boot: 2, sequence: 4, attempt: 1, floor: 3 } as const;
     const messages: PeerMessage[] = [
-      { ...head, read: false, deadlineMs: 5, operation: set("k", "v"), client: "a:1", name: NAME },
+      {
+        ...head,
+        deadlineMs: 5,
+        requests: [{ read: false, operation: set("k", "v"), client: "a:1", name: NAME }],
+      },
     ];
     const writer = new ByteWriter();
     encodePeerBody(writer, messages);

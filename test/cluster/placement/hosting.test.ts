@@ -294,8 +294,9 @@ suite("cluster/hosting", (test) => {
     const leader = world.leader(1);
     const send = (sequence: number): void => {
       const operation: Operation = { kind: "append", db: 0, key: "order", value: `${sequence}` };
-      const header = { group: 1, boot: 1, attempt: 1, floor: 1, read: false, deadlineMs: 1_000 };
-      deliver(leader, 5, { kind: "forward", ...header, sequence, operation });
+      const header = { group: 1, boot: 1, attempt: 1, floor: 1, deadlineMs: 1_000 };
+      const requests = [{ read: false, operation, client: "", name: null }];
+      deliver(leader, 5, { kind: "forward", ...header, sequence, requests });
       world.pass(20);
     };
     send(1);
@@ -339,7 +340,8 @@ suite("cluster/hosting", (test) => {
       () => leader.group(1).summary.clusterNodes.length === 4,
     );
     assert.is(world.answered(leader.write(1, { kind: "cluster-nodes", ...stale })), 0);
-    deliver(leader, 5, { ...forward, sequence: 9, operation: setNx("late", "v") });
+    const requests = [{ read: false, operation: setNx("late", "v"), client: "", name: null }];
+    deliver(leader, 5, { ...forward, sequence: 9, requests });
     world.pass(100);
     assert.is(world.answered(leader.read(1, get("late"))), null);
   });
