@@ -131,7 +131,14 @@ function programs(
     leadersDie: task === "killing" || task === "keeping",
     command: ({ cache, ports, scratch }) => ({
       command: pythonOf(cache),
-      args: ["-B", program, task, mode, scratch, ...ports.map(String)],
+      args: [
+        "-B",
+        program,
+        task,
+        mode,
+        scratch,
+        ...(mode === "one address" ? ports.slice(0, 1) : ports).map(String),
+      ],
     }),
     passed,
     // redis-py finds the master only if the names match.
@@ -150,6 +157,8 @@ language({
     ...programs("redis", "one address", ["walk", "contention", "killing"]),
     ...programs("redis", "Sentinel", ["walk", "killing"]),
     ...programs("redis", "cluster", ["walk", "killing"]),
+    ...programs("pottery", "one address", ["walk"]),
+    ...programs("redlock-py", "one address", ["walk"]),
     ...programs("pottery", "Redlock", ["walk"]).flatMap(withMinoritiesDown),
     ...programs("pottery", "Redlock", ["contention", "killing"]),
     ...programs("redlock-py", "Redlock", ["walk"]).flatMap((run): LibraryRun[] => [
