@@ -17,6 +17,8 @@ import { PATTERN_FREE_COMPARISONS } from "../../base/limits.ts";
 export interface MatchBudget {
   /** The remaining comparisons beyond {@link PATTERN_FREE_COMPARISONS}. Negative once a match was ended for this reason. */
   comparisonsLeft: number;
+  /** True if {@link compare} would have no effect. Not calling it makes a match faster. */
+  readonly isUnmetered?: boolean;
   /** Charges for comparisons. Returns false to end the match. */
   compare?(count: number): boolean;
   /** Charges for other work. */
@@ -35,7 +37,8 @@ const MINUS = 45;
 export function matchesGlob(pattern: string, text: string, budget?: MatchBudget): boolean {
   if (pattern === "*") return true;
   if (text === "") return pattern === "";
-  if (budget !== undefined && budget.comparisonsLeft < 0 && pattern.includes("**")) return false;
+  if (budget !== undefined && budget.comparisonsLeft < 0) return false;
+  const isMetered = budget?.isUnmetered !== true;
   let at = 0;
   let index = 0;
   let afterStar = -1;
@@ -52,7 +55,7 @@ export function matchesGlob(pattern: string, text: string, budget?: MatchBudget)
     if (budget !== undefined) {
       // A class can be as long as the pattern, whether it matches or not.
       const count = pattern.charCodeAt(at) === BRACKET ? pattern.length - at : 1;
-      if (budget.compare?.(count) === false) return false;
+      if (isMetered && budget.compare?.(count) === false) return false;
       free -= count;
       if (free < 0) {
         budget.comparisonsLeft -= count;

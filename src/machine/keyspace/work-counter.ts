@@ -74,6 +74,10 @@ export class WorkCounter implements MatchBudget {
   /** The sizes of the collections at all removals that have not been charged yet. */
   #removals = 0;
 
+  get isUnmetered(): boolean {
+    return this.#totalLeft === Infinity && this.#stepsMax === Infinity && !this.isOverTotal;
+  }
+
   /** True while a script of a throttled tenant runs. Its work must be small, because no further charge deters it. */
   get isForDebtor(): boolean {
     return this.#isForDebtor;
