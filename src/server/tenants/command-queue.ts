@@ -13,7 +13,7 @@ import type { Command, Estimates } from "./estimates.ts";
 import { COMMAND_MS } from "./estimates.ts";
 import { FairQueue } from "./fair-queue.ts";
 import type { Flow, Flows } from "./flows.ts";
-import { NEGLIGIBLE_MS } from "./measured-work.ts";
+import { NEGLIGIBLE_MS, SCANS } from "./measured-work.ts";
 import type { Turns } from "./turns.ts";
 
 /** The unanswered work per queue while several flows are active. A command with more work is long. */
@@ -36,7 +36,7 @@ export const OVERDUE_MS: Millis = 2_000;
 const PAUSE_FACTOR = 2;
 export const PAUSE_MS_MAX: Millis = 2_000;
 
-/** A command with more work, or a new script, waits until it is this node's turn. */
+/** A command with more work, or a new script or scan, waits until it is this node's turn. */
 export const VERY_LONG_MS: Millis = 5 * SHARED_WINDOW_MS;
 
 /** The slowest scripts take this many times as long as their steps suggest. */
@@ -165,8 +165,8 @@ export class CommandQueue {
 
   #needsTurn(command: Command, window: Window): boolean {
     if (window === this.#windows.short || !this.#flows.isShared) return false;
-    const isNewScript = window === this.#windows.new && command.isScript;
-    return isNewScript || this.#estimates.of(command) > VERY_LONG_MS;
+    const isUnknown = window === this.#windows.new && mayRunLong(command);
+    return isUnknown || this.#estimates.of(command) > VERY_LONG_MS;
   }
 
   #hasTurn(command: Command, window: Window, nowMs: Millis): boolean {
@@ -190,8 +190,8 @@ export class CommandQueue {
     this.#running.add(running);
     return {
       finish: (replyBytes) => {
-        // The measurement of a new script can arrive after its reply.
-        if (hasTurn && command.isScript && !this.#estimates.isMeasured(command))
+        // The first measurement can arrive after its reply.
+        if (hasTurn && mayRunLong(command) && !this.#estimates.isMeasured(command))
           this.#scheduler.after(Math.ceil(this.#noticeMs), () => this.#finish(running, replyBytes));
         else this.#finish(running, replyBytes);
       },
@@ -286,4 +286,8 @@ export class CommandQueue {
     if (target !== null) waiter.start(this.#start(command, window, estimateMs, nowMs));
     return true;
   }
+}
+
+function mayRunLong({ isScript, kind }: Command): boolean {
+  return isScript || SCANS.has(kind);
 }

@@ -14,8 +14,8 @@ const NEW_KIND_MS: Millis = 12;
 /** After this many new scripts in a row, the next one is expected to be like them. */
 const TRUSTED_SCRIPTS = 8;
 
-/** The size of a request or reply that a group takes a millisecond to copy, send and store. */
-const BYTES_PER_MS = 64 * 1024;
+/** The sizes that take a millisecond. Every replica must also store a request. */
+const BYTES_PER_MS = { request: 32 * 1024, reply: 64 * 1024 };
 
 export interface Command {
   readonly flow: Flow;
@@ -41,7 +41,7 @@ export class Estimates {
     const { db, kind, bytes, flow, isHeavy } = command;
     const measuredMs = this.#measured.of(db, kind);
     const ownMs = flow.estimates.get(kind) ?? (isHeavy ? this.#ofNewKind(command) : 0);
-    return COMMAND_MS + bytes / BYTES_PER_MS + Math.max(ownMs, measuredMs);
+    return COMMAND_MS + bytes / BYTES_PER_MS.request + Math.max(ownMs, measuredMs);
   }
 
   isMeasured({ db, kind }: Command): boolean {
@@ -64,7 +64,7 @@ export class Estimates {
     replyBytes: number,
   ): Millis {
     const { flow, db, kind, isScript, bytes } = started.command;
-    const ownMs = this.#measured.of(db, kind) + replyBytes / BYTES_PER_MS;
+    const ownMs = this.#measured.of(db, kind) + replyBytes / BYTES_PER_MS.reply;
     // An estimate falls gradually, because a peer's measurement can arrive after the reply.
     const nextMs = Math.max(ownMs, (flow.estimates.get(kind) ?? started.estimateMs) / 2);
     if (!flow.estimates.has(kind)) {
@@ -73,7 +73,7 @@ export class Estimates {
       if (isScript) flow.newScripts = { count, atMs: started.startedAtMs, workMs: nextMs };
     }
     flow.estimates.set(kind, nextMs);
-    return COMMAND_MS + bytes / BYTES_PER_MS + ownMs;
+    return COMMAND_MS + bytes / BYTES_PER_MS.request + ownMs;
   }
 
   /** A flow that generates a new script for each call is trusted only while such scripts are cheap. */

@@ -15,6 +15,12 @@ const FIRST_RUN_MS_LEAST: Millis = 10;
 /** The steps that a replica runs in about a millisecond. */
 const STEPS_PER_MS = 200_000;
 
+/** Some scripts take fifty times as long as their steps suggest. Up to this factor, the cause may be cold code. */
+const SLOWNESS_IGNORED = 2;
+
+/** The kinds that search all keys. Like a script, a single one can take very long. */
+export const SCANS: ReadonlySet<string> = new Set(["scan", "lock-list"]);
+
 /** The weight of the latest run in the average. */
 const WEIGHT = 1 / 4;
 
@@ -53,9 +59,10 @@ export class MeasuredWork {
     const measurement = found ?? this.#add(db, kind);
     const { averageMs: oldMs, lastMs } = measurement;
     // One slow run may be a garbage collection or cold code.
-    const workMs = steps > 0 ? tookMs : Math.min(tookMs, lastMs);
+    const timedMs = SCANS.has(kind) ? ms : Math.min(ms, lastMs);
+    const workMs = steps > 0 ? Math.max(tookMs, timedMs / SLOWNESS_IGNORED) : timedMs;
     measurement.averageMs = oldMs === 0 ? workMs : oldMs + WEIGHT * (workMs - oldMs);
-    measurement.lastMs = tookMs;
+    measurement.lastMs = ms;
     measurement.idleSeconds = 0;
     return measurement.averageMs > Math.max(URGENT_MS, 2 * oldMs);
   }
