@@ -1,4 +1,4 @@
-/** Fills the blocks between `<!-- bench: NAME -->` and `<!-- /bench -->` with results of one machine. */
+/** Fills the blocks between `<!-- bench: NAME -->` and `<!-- /bench -->` with results. */
 import type { Report } from "../results.ts";
 import { CAPACITY } from "./capacity.ts";
 import { COMPARISONS } from "./comparisons.ts";
@@ -6,22 +6,28 @@ import type { Table } from "./table.ts";
 
 const BLOCK = /^<!-- bench: (\S+) -->\n[^]*?^<!-- \/bench -->$/gm;
 
-/** A block without new results stays as it is, unless the machine has changed. */
+/** A block without new results stays as it is. New results name their machine if it is not that of the page. */
 export function withResults(page: string, reports: readonly Report[]): string {
-  const [setting, other] = new Set(reports.map(settingOf));
-  if (setting === undefined) throw new Error("name the files that npm run bench -- --json wrote");
-  if (other !== undefined) throw new Error(`the files disagree:\n${setting}\n${other}`);
+  const [hardware, other] = new Set(reports.map(hardwareOf));
+  if (hardware === undefined) throw new Error("name the files that npm run bench -- --json wrote");
+  if (other !== undefined) throw new Error(`the files disagree:\n${hardware}\n${other}`);
   for (const { short, command, versions, peers, deployments } of reports) {
     if (short) throw new Error(`${command} was a short run`);
     if (!versions.commit) throw new Error(`${command} did not run on a committed version of src`);
     if ([...(peers?.failures ?? []), ...(deployments?.failures ?? [])].length > 0)
       throw new Error(`${command} has failed measurements`);
   }
+  const names = Array.from(page.matchAll(BLOCK), ([, name = ""]) => name);
+  const isComplete = names.every((name) => name === "setting" || resultsOf(name, reports) !== null);
+  const setting = `These results are from one Linux machine with ${hardware}.`;
+  const note =
+    isComplete || page.includes(setting)
+      ? ""
+      : `\n\nThis table is from a Linux machine with ${hardware}.`;
   return page.replace(BLOCK, (block, name: string) => {
-    const body = name === "setting" ? setting : resultsOf(name, reports);
-    if (body !== null) return `<!-- bench: ${name} -->\n\n${body}\n\n<!-- /bench -->`;
-    if (page.includes(setting)) return block;
-    throw new Error(`the table "${name}" is of another machine; measure it too`);
+    const results = name === "setting" ? null : resultsOf(name, reports);
+    const body = name === "setting" && isComplete ? setting : results && results + note;
+    return body === null ? block : `<!-- bench: ${name} -->\n\n${body}\n\n<!-- /bench -->`;
   });
 }
 
@@ -32,9 +38,8 @@ export function hasResults(page: string, reports: readonly Report[]): boolean {
   );
 }
 
-function settingOf({ machine }: Report): string {
-  const hardware = `${machine.cores} cores (${machine.processor}) and ${Math.round(machine.memoryGigabytes)} GB of memory`;
-  return `These results are from one Linux machine with ${hardware}.`;
+function hardwareOf({ machine }: Report): string {
+  return `${machine.cores} cores (${machine.processor}) and ${Math.round(machine.memoryGigabytes)} GB of memory`;
 }
 
 /** Uses the last report that has the table. */

@@ -48,7 +48,7 @@ suite("bench/manual", (test) => {
     );
   });
 
-  test("a table without new results keeps its version, and stays only if the machine is the same", () => {
+  test("a table without new results keeps its version, and a table of another machine names it", () => {
     assert.is(withResults(filled(), [report({ memory })]), filled());
     const newer = report({
       memory,
@@ -59,7 +59,11 @@ suite("bench/manual", (test) => {
       filled().replace("0.9.0 (commit 0123abcd)", "0.10.0 (commit 4567cdef)"),
     );
     const larger = report({ memory, machine: { processor: "CPU", cores: 4, memoryGigabytes: 8 } });
-    assert.throws(() => withResults(filled(), [larger]), /"tenants" is of another machine/);
+    const note = "This table is from a Linux machine with 4 cores (CPU) and 8 GB of memory.";
+    assert.is(
+      withResults(filled(), [larger]),
+      filled().replace(/(bench -- memory`.*\n\n)/, `$1${note}\n\n`),
+    );
     assert.throws(() => withResults(PAGE, [larger, report({ tenants })]), /files disagree/);
   });
 
