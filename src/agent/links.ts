@@ -184,7 +184,10 @@ export class Links<Stream extends LinkedStream> {
     target.cluster = cluster;
     if (cluster !== own) {
       const hasSplit = previous?.cluster === own;
-      if (hasSplit) this.#splitOff.set(cluster, link.heardAtMs);
+      if (hasSplit) {
+        this.#splitOff.set(cluster, link.heardAtMs);
+        this.#foreign.delete(cluster);
+      }
       if (!this.#follows(cluster, link.heardAtMs)) {
         const problem = `it belongs to cluster ${cluster}, but this agent uses cluster ${own}`;
         if (hasSplit) link.fail(problem);
@@ -213,10 +216,10 @@ export class Links<Stream extends LinkedStream> {
     if (ownStates.length > 0) return false;
     const isReplaced =
       nowMs - this.#clusterHeardAtMs >= AGENT_PATIENCE_MS && !this.#foreign.has(cluster);
-    if (splitAtMs === undefined) return isReplaced;
-    // After a split both clusters live, and an address that has not answered yet may belong to the old one.
+    // After a split, which the agent may have missed, a silent address can belong to the old cluster.
     const listed = this.#targets.filter((target) => target.cluster === cluster).length;
-    return listed === this.#targets.length || (isReplaced && 2 * listed > this.#targets.length);
+    const hasFollowedAll = splitAtMs !== undefined && listed === this.#targets.length;
+    return hasFollowedAll || (isReplaced && 2 * listed > this.#targets.length);
   }
 
   #report(target: Target<Stream>, problem: string): void {

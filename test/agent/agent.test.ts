@@ -262,6 +262,29 @@ suite("agent: clusters", (test) => {
     assert.not(kinds(agent).includes("cluster-changed"));
   });
 
+  test("an agent that has missed a split does not join the other half during an outage", () => {
+    const { cluster, agent } = started(undefined, 6);
+    const staying = cluster.nodes.filter(({ isConnected }) => isConnected);
+    for (const node of cluster.nodes) {
+      if (staying.includes(node)) node.kill();
+      else node.become({ cluster: "two" });
+    }
+    cluster.pass(3 * AGENT_PATIENCE_MS);
+
+    assert.not(kinds(agent).includes("cluster-changed"));
+  });
+
+  test("the agent follows a slow split of its nodes while one of them is down", () => {
+    const { cluster, agent } = started();
+    cluster.nodes[0]?.kill();
+    for (const node of cluster.nodes.slice(1)) {
+      node.become({ cluster: "two" });
+      cluster.pass(AGENT_PATIENCE_MS + 3_000);
+    }
+
+    assert.ok(kinds(agent).includes("cluster-changed"));
+  });
+
   test("the agent follows a split that takes all its nodes while one of them is down", () => {
     const { cluster, agent } = splitOffLinked(3, 0);
     cluster.nodes[0]?.kill();
