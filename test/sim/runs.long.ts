@@ -51,7 +51,6 @@ suite(
     for (const [seed, title] of [
       ["agents-579", "an agent stays with its cluster when a split takes all its linked nodes"],
       ["agents-1905", "messages continue while the host of their feed restarts"],
-      ["agents-3013", "a subscription does not wait for the first election of a new group"],
     ] as const)
       test(title, async () => void (await passed("--agents=any", `--seed=${seed}`)));
 

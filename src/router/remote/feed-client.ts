@@ -157,6 +157,8 @@ export class FeedClient {
 
   /** A node that is stopping ends its replicas some time before its connections close. */
   get #hasBetterHost(): boolean {
+    // The search for a host that can continue at the cursor must hear from every host.
+    if (this.#failedHosts.size > 0) return false;
     const isLeaving = (node: NodeId): boolean => {
       const state = this.#context.reports.of(node)?.clients?.state;
       return state === "evacuating" || state === "evacuated";

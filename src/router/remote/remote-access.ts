@@ -236,15 +236,12 @@ export class RemoteAccess {
 
   /**
    * True if every remote group has confirmed this version of the event filter. Leaderless groups commit nothing, so
-   * they are skipped. So is a new group before its first election, whose feed starts with its first entry.
+   * they are skipped.
    */
   #isConfirmed(version: number): boolean {
     return this.#context.groups.every(
-      ({ hosted, remote: { summary, feed } }) =>
-        hosted !== null ||
-        summary.leaderless ||
-        (summary.leader === 0 && feed.cursor === 0) ||
-        feed.confirmedVersion >= version,
+      ({ hosted, remote }) =>
+        hosted !== null || remote.summary.leaderless || remote.feed.confirmedVersion >= version,
     );
   }
 

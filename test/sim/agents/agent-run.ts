@@ -71,6 +71,8 @@ export class AgentRun implements AppWorld {
   readonly #applications: Application[] = [];
   readonly #notes: string[] = [];
   #pauseMsMax = Infinity;
+  /** The number of groups, and when it last grew. */
+  #newest = { groups: 0, atMs: 0 };
 
   constructor(options: RunOptions) {
     const root = new Prng(options.seed);
@@ -135,7 +137,14 @@ export class AgentRun implements AppWorld {
 
   waited(ms: number, what: () => string): void {
     this.trace.line("tell", this.events.nowUs, NONE, NONE, NONE, NONE);
-    if (ms > this.#pauseMsMax)
+    const { nowMs } = this.events;
+    const groups = Math.max(...this.#cluster.nodes.map(({ core }) => core?.groups.length ?? 0));
+    if (groups > this.#newest.groups) this.#newest = { groups, atMs: nowMs };
+    if (ms <= this.#pauseMsMax) return;
+    // A subscription waits for the first election of a new group without a local replica.
+    const hasNewGroup =
+      this.swarm.placement !== "off" && nowMs - this.#newest.atMs < PAUSE_MS_MAX.election;
+    if (!hasNewGroup || ms > PAUSE_MS_MAX.election || !/ for p?subscribe /.test(what()))
       throw new NotAlive(
         `a pause is at most ${this.#pauseMsMax} ms: ${Math.round(ms)} ms of ${what()}`,
       );
