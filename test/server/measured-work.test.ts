@@ -20,6 +20,12 @@ suite("server/measured work", (test) => {
     assert.ok(after("script", 200_000, Array(20).fill(50)) > 20);
   });
 
+  test("a cheap script that runs once is known, but never reported", () => {
+    const measured = new MeasuredWork();
+    measured.record(0, "script", 100_000, 1);
+    assert.equal([measured.has(0, "script"), measured.report()], [true, []]);
+  });
+
   test("the first slow scan counts", () => {
     assert.is(after("scan", 0, [400]), 400);
   });

@@ -140,6 +140,27 @@ suite(
       );
     });
 
+    const besideOthers: Record<string, readonly [Load, Load]> = {
+      "a user's long transactions do not slow down those of another user": [
+        { flow: "ann", clients: 1, workMs: 90, thinkMs: 300, isTransaction: true },
+        { flow: "bob", clients: 30, workMs: 0.05, thinkMs: 50, isTransaction: true },
+      ],
+      "one long script does not slow down a tenant's generated scripts": [
+        { flow: 0, clients: 1, workMs: 12, thinkMs: 60_000, fromMs: SETTLED_MS },
+        { flow: 0, clients: 30, workMs: 0.05, thinkMs: 50, isUnique: true },
+      ],
+    };
+    for (const [title, [other, honest]] of Object.entries(besideOthers)) {
+      test(title, () => {
+        const loads = [other, honest, light(1)];
+        const run = new QueueRun({ nodes: 3, roundTripMs: 5, durationMs: 5_000, loads }, title);
+        const waits = run.sent.flatMap(({ load, sentMs, startedMs }) =>
+          load === honest && sentMs > SETTLED_MS && startedMs < Infinity ? startedMs - sentMs : [],
+        );
+        assert.ok(waits.length > 1_000, `only ${waits.length} commands started`);
+      });
+    }
+
     test("a slow disk or network does not limit flows that leave the log idle", () => {
       const loads = [0, 1, 2].map((flow) => ({ flow, clients: 12, workMs: 2 }));
       const run = new QueueRun({ nodes: 3, roundTripMs: 500, durationMs: 6_000, loads }, "slow");

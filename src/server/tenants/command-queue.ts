@@ -200,7 +200,7 @@ export class CommandQueue {
 
   #finish(running: Running, replyBytes: number): void {
     if (running.hasTurn) this.#readReports();
-    const workMs = this.#estimates.learn(running, replyBytes);
+    const workMs = this.#estimates.learn(running, replyBytes, this.#clock.monotonicMs());
     running.command.flow.workMs += workMs;
     if (running.hasTurn || workMs > SHARED_WINDOW_MS) this.#pause(running, workMs);
     this.#finished.push(running);

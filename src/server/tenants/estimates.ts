@@ -3,7 +3,7 @@ import type { Millis } from "../../base/ids.ts";
 import { SCRIPTS_KNOWN_MAX } from "../../base/limits.ts";
 import type { Flow } from "./flows.ts";
 import type { MeasuredWork } from "./measured-work.ts";
-import { FIRST_RUN } from "./measured-work.ts";
+import { FIRST_RUN, FIRST_RUN_MS_LEAST } from "./measured-work.ts";
 
 /** The work of the simplest command. */
 export const COMMAND_MS: Millis = 0.01;
@@ -11,8 +11,9 @@ export const COMMAND_MS: Millis = 0.01;
 /** The work of a heavy command until the flow has run one of its kind. The queue counts this as long. */
 const NEW_KIND_MS: Millis = 12;
 
-/** After this many new scripts in a row, the next one is expected to be like them. */
+/** After this many cheap new scripts in a row, the next one is expected to be like them, but not free. */
 const TRUSTED_SCRIPTS = 8;
+const TRUSTED_MS_LEAST: Millis = 1;
 
 /** The sizes that take a millisecond. Every replica must also store a request. */
 const BYTES_PER_MS = { request: 32 * 1024, reply: 64 * 1024 };
@@ -31,27 +32,27 @@ export interface Command {
 }
 
 export class Estimates {
-  readonly #measured: Pick<MeasuredWork, "of">;
+  readonly #measured: Pick<MeasuredWork, "of" | "has">;
 
-  constructor(measured: Pick<MeasuredWork, "of">) {
+  constructor(measured: Pick<MeasuredWork, "of" | "has">) {
     this.#measured = measured;
   }
 
   of(command: Command): Millis {
     const { db, kind, bytes, flow, isHeavy } = command;
-    const measuredMs = this.#measured.of(db, kind);
-    const ownMs = flow.estimates.get(kind) ?? (isHeavy ? this.#ofNewKind(command) : 0);
+    const knownMs = flow.estimates.get(kind);
+    const ownMs = knownMs ?? (isHeavy ? this.#ofNewKind(command) : 0);
+    const measuredMs = knownMs !== undefined && isPooled(command) ? 0 : this.#measured.of(db, kind);
     return COMMAND_MS + bytes / BYTES_PER_MS.request + Math.max(ownMs, measuredMs);
   }
 
   isMeasured({ db, kind }: Command): boolean {
-    return this.#measured.of(db, kind) > 0;
+    return this.#measured.has(db, kind);
   }
 
   isNew(command: Command): boolean {
-    return (
-      command.isHeavy && !command.flow.estimates.has(command.kind) && !this.isMeasured(command)
-    );
+    const { isHeavy, flow, kind } = command;
+    return isHeavy && !flow.estimates.has(kind) && !this.isMeasured(command);
   }
 
   /** Records a finished command, and returns its work. */
@@ -62,15 +63,23 @@ export class Estimates {
       readonly startedAtMs: Millis;
     },
     replyBytes: number,
+    nowMs: Millis,
   ): Millis {
-    const { flow, db, kind, isScript, bytes } = started.command;
-    const ownMs = this.#measured.of(db, kind) + replyBytes / BYTES_PER_MS.reply;
+    const { command, estimateMs, startedAtMs } = started;
+    const { flow, db, kind, isScript, bytes } = command;
+    // A measurement is the flow's own only as far as its replies keep taking that long.
+    const mostMs = isPooled(command) ? Math.min(nowMs - startedAtMs, 2 * estimateMs + 1) : Infinity;
+    const ownMs = Math.min(this.#measured.of(db, kind), mostMs) + replyBytes / BYTES_PER_MS.reply;
     // An estimate falls gradually, because a peer's measurement can arrive after the reply.
-    const nextMs = Math.max(ownMs, (flow.estimates.get(kind) ?? started.estimateMs) / 2);
+    const nextMs = Math.max(ownMs, (flow.estimates.get(kind) ?? estimateMs) / 2);
     if (!flow.estimates.has(kind)) {
       if (flow.estimates.size >= SCRIPTS_KNOWN_MAX) flow.estimates.clear();
-      const count = flow.newScripts.count + 1;
-      if (isScript) flow.newScripts = { count, atMs: started.startedAtMs, workMs: nextMs };
+      if (isScript) {
+        const isCheap = ownMs <= FIRST_RUN_MS_LEAST && !this.#hasSurprised(command);
+        const count = isCheap ? flow.newScripts.count + 1 : 0;
+        const firstRunMs = this.#measured.of(db, FIRST_RUN);
+        flow.newScripts = { count, atMs: nowMs, workMs: nextMs, firstRunMs };
+      }
     }
     flow.estimates.set(kind, nextMs);
     return COMMAND_MS + bytes / BYTES_PER_MS.request + ownMs;
@@ -79,9 +88,20 @@ export class Estimates {
   /** A flow that generates a new script for each call is trusted only while such scripts are cheap. */
   #ofNewKind(command: Command): Millis {
     if (!command.isScript) return NEW_KIND_MS;
-    if (this.isMeasured(command)) return 0;
+    if (this.isMeasured(command)) return TRUSTED_MS_LEAST;
     const { count, workMs } = command.flow.newScripts;
-    const isTrusted = count >= TRUSTED_SCRIPTS && this.#measured.of(command.db, FIRST_RUN) === 0;
-    return isTrusted ? workMs : NEW_KIND_MS;
+    const isTrusted = count >= TRUSTED_SCRIPTS && !this.#hasSurprised(command);
+    return isTrusted ? Math.max(workMs, TRUSTED_MS_LEAST) : NEW_KIND_MS;
   }
+
+  /** True if a new script has been expensive on any node since the flow's last one finished here. */
+  #hasSurprised({ db, flow }: Command): boolean {
+    const firstRunMs = this.#measured.of(db, FIRST_RUN);
+    return firstRunMs > 0 && firstRunMs !== flow.newScripts.firstRunMs;
+  }
+}
+
+/** The users without a tenant share their measurements, in which only a script's SHA-1 tells their commands apart. */
+function isPooled({ db, kind, isScript }: Command): boolean {
+  return db === 0 && (!isScript || kind === "transaction");
 }

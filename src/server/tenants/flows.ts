@@ -11,7 +11,7 @@ const KEPT_MS: Millis = 600_000;
 /** The database of a tenant, or the name of a user without a tenant. */
 export type FlowId = number | string;
 
-const NO_SCRIPTS = { count: 0, atMs: 0, workMs: 0 };
+const NO_SCRIPTS = { count: 0, atMs: 0, workMs: 0, firstRunMs: 0 };
 
 export class Flow implements FlowStatistics {
   workMs = 0;
@@ -24,7 +24,7 @@ export class Flow implements FlowStatistics {
   sampled = { workMs: 0, waitedMs: 0 };
   /** The expected work of the next command of each kind. */
   readonly estimates = new Map<string, Millis>();
-  /** The flow's latest series of new scripts: its length, its end, and the expected work of the next one. */
+  /** The flow's latest series of cheap new scripts; see `Estimates`. */
   newScripts = NO_SCRIPTS;
   readonly id: FlowId;
   /** Identifies the flow in reports. */

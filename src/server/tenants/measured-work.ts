@@ -5,12 +5,15 @@
 import type { Millis } from "../../base/ids.ts";
 import { SCRIPTS_KNOWN_MAX } from "../../base/limits.ts";
 
-/** Less work than this is not reported, and a flow that is alone need not account for it. */
+/** Less work than this is not recorded, and a flow that is alone need not account for it. */
 export const NEGLIGIBLE_MS: Millis = 0.1;
 
 /** The kind that stands for the first run of any script, if that run was expensive. */
 export const FIRST_RUN = "first-run";
-const FIRST_RUN_MS_LEAST: Millis = 10;
+export const FIRST_RUN_MS_LEAST: Millis = 10;
+
+/** A script with less work is recorded only from its second run on, because many scripts are generated for one call. */
+const RECORDED_AT_ONCE_MS: Millis = 1;
 
 /** The steps that a replica runs in about a millisecond. */
 const STEPS_PER_MS = 200_000;
@@ -43,6 +46,13 @@ export class MeasuredWork {
   /** By kind and database. */
   readonly #kinds = new Map<string, Map<number, Measurement>>();
 
+  /** The cheap scripts, each with the database in which it has last run. */
+  readonly #cheap = new Map<string, number>();
+
+  has(db: number, kind: string): boolean {
+    return this.of(db, kind) > 0 || this.#cheap.get(kind) === db;
+  }
+
   of(db: number, kind: string): Millis {
     const found = this.#kinds.get(kind)?.get(db);
     return found === undefined ? 0 : Math.max(found.averageMs, found.elsewhereMs);
@@ -52,8 +62,7 @@ export class MeasuredWork {
   record(db: number, kind: string, steps: number, ms: Millis): boolean {
     const tookMs = steps > 0 ? steps / STEPS_PER_MS : ms;
     const found = this.#kinds.get(kind)?.get(db);
-    // A cheap script is recorded too, so that it no longer counts as new.
-    if (found === undefined && steps === 0 && tookMs <= NEGLIGIBLE_MS) return false;
+    if (found === undefined && this.#isNegligible(db, kind, { steps, ms, tookMs })) return false;
     if (found === undefined && steps > 0 && tookMs > FIRST_RUN_MS_LEAST && kind !== FIRST_RUN)
       this.record(db, FIRST_RUN, steps, ms);
     const measurement = found ?? this.#add(db, kind);
@@ -97,6 +106,19 @@ export class MeasuredWork {
       const measurement = this.#kinds.get(kind)?.get(Number(db)) ?? this.#add(Number(db), kind);
       measurement.elsewhereMs = Math.max(measurement.elsewhereMs, Number(ms));
     }
+  }
+
+  #isNegligible(
+    db: number,
+    kind: string,
+    { steps, ms, tookMs }: { readonly steps: number; readonly ms: Millis; readonly tookMs: Millis },
+  ): boolean {
+    if (steps === 0) return ms <= NEGLIGIBLE_MS;
+    if (this.#cheap.get(kind) === db) return tookMs <= NEGLIGIBLE_MS && ms <= RECORDED_AT_ONCE_MS;
+    if (tookMs > RECORDED_AT_ONCE_MS) return false;
+    if (this.#cheap.size >= SCRIPTS_KNOWN_MAX) this.#cheap.clear();
+    this.#cheap.set(kind, db);
+    return true;
   }
 
   #add(db: number, kind: string): Measurement {

@@ -22,6 +22,8 @@ export interface Load {
   readonly isUnique?: boolean;
   /** True if the commands are reads, whose work shows only in the size of their replies. */
   readonly isRead?: boolean;
+  /** True if the commands are transactions, which all have the same kind. */
+  readonly isTransaction?: boolean;
   /** When the clients begin. @default 0 */
   readonly fromMs?: number;
   /** From this time on, the commands go to a failed group and time out. */
@@ -115,7 +117,9 @@ export class QueueRun {
     if (load === undefined || traffic === undefined || nowMs >= this.shape.durationMs) return;
     const times = { sentMs: nowMs, startedMs: Infinity, answeredMs: Infinity, leftMs: Infinity };
     const sent = { load, node, ...times };
-    const sha = `${index}-${load.isUnique === true ? this.sent.length : 0}`;
+    const script = `${index}-${load.isUnique === true ? this.sent.length : 0}`;
+    const [sha, lastCommand] =
+      load.isTransaction === true ? ["transaction", "exec"] : [script, "eval"];
     this.sent.push(sent);
     const db = typeof load.flow === "number" ? FIRST_TENANT_DATABASE + load.flow : 0;
     const lifecycle = { isClosed: false, isEnding: false };
@@ -125,7 +129,7 @@ export class QueueRun {
       holdBack: (command: () => void) => (input.release = command),
       release: (): void => undefined,
     };
-    const session = { db, user: String(load.flow), usesData: true, lastCommand: "eval" };
+    const session = { db, user: String(load.flow), usesData: true, lastCommand };
     const connection = { session, input, lifecycle, commandAtMs: nowMs } as unknown as Connection;
     const next = (): void => this.#in(load.thinkMs ?? 0, () => this.#send(index, node));
     const start = (): void => {
