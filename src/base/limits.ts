@@ -189,7 +189,7 @@ export const PEER_HANDSHAKES_MAX = 64;
  * again if it is lost.
  *
  * The count runs from the oldest unanswered operation to the newest, and allows ten thousand clients of one node.
- * Further requests receive TRYAGAIN.
+ * As many again can wait to be sent, while the node slows down pipelines. Further requests receive TRYAGAIN.
  */
 export const FORWARDED_OPERATIONS_MAX = 16_384;
 

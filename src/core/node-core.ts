@@ -12,6 +12,7 @@ import {
   BYTES_IN_FLIGHT_MAX,
   FORWARDED_BYTES_MAX,
   FORWARDED_NODE_OPERATIONS_MAX,
+  FORWARDED_OPERATIONS_MAX,
   NODE_STATE_BYTES_MAX,
   OPERATIONS_IN_FLIGHT_MAX,
 } from "../base/limits.ts";
@@ -93,6 +94,9 @@ const SESSION_CHECKS_PER_TIMEOUT = 8;
 const STOP_ELECTION_MS: Millis = 300;
 
 const HOUSEKEEPING_MS = 1_000;
+
+/** A backlog of uncommitted writes. It leaves room for the leader's own clients when two followers forward all they may. */
+const BACKLOG_WRITES = 3 * FORWARDED_OPERATIONS_MAX;
 
 export class NodeCore implements NodeContext {
   readonly options: CoreOptions;
@@ -361,6 +365,13 @@ export class NodeCore implements NodeContext {
   get stateBytesMax(): number {
     const { stateBytesMax: own = NODE_STATE_BYTES_MAX } = this.options;
     return Math.min(own, this.reports.stateBytesMax(this.members));
+  }
+
+  /** True while so many requests wait for the disks or for other nodes that pipelines should be slowed down. */
+  isBacklogged(): boolean {
+    if (this.load.operations >= BACKLOG_WRITES) return true;
+    if (this.#forwardLoad.operations < FORWARDED_OPERATIONS_MAX) return false;
+    return this.groups.some(({ forwards }) => forwards.isBacklogged);
   }
 
   get diskFailure(): string {

@@ -50,6 +50,9 @@ import { UnconfirmedAnswers } from "./unconfirmed-answers.ts";
 /** Each resend repeats the whole queue. With the default timing, a silent leader receives one every 8 s. */
 const RESEND_FACTOR_MAX = 4;
 
+/** A part of the request timeout that covers an election, and ends before `Intake` rejects the commands of other groups. */
+const BACKLOG_WAIT_PART = 0.3;
+
 /**
  * A request in the forward queue. If this node becomes the leader, the object also receives the reply from the
  * local replica.
@@ -189,6 +192,7 @@ export class ForwardQueue implements ForwardPort {
   #silences = 0;
   /** The last tick in which the oldest request was heavy and got its reply. */
   #heavyReplyTick = -Infinity;
+  #replyTick = 0;
   #noOp: PendingForward | null = null;
   held = false;
 
@@ -207,7 +211,16 @@ export class ForwardQueue implements ForwardPort {
   }
 
   get full(): boolean {
-    return this.size >= FORWARDED_OPERATIONS_MAX || this.#load.full;
+    return this.size >= 2 * FORWARDED_OPERATIONS_MAX || this.#load.full;
+  }
+
+  /** True if further requests should wait for replies. A group that has stopped replying must not delay the others. */
+  get isBacklogged(): boolean {
+    if (this.size < FORWARDED_OPERATIONS_MAX) return false;
+    const { tick, requestTicks } = this.#context;
+    const oldest = this.#sent.get(this.#floor) ?? this.#unsent[0];
+    const silentTicks = tick - Math.max(oldest?.sinceTick ?? tick, this.#replyTick);
+    return silentTicks < BACKLOG_WAIT_PART * requestTicks;
   }
 
   get leader(): NodeId {
@@ -324,6 +337,7 @@ export class ForwardQueue implements ForwardPort {
   }
 
   #answered(item: PendingForward, reply: Reply, attempt: number): void {
+    this.#replyTick = this.#context.tick;
     if (item.sequence === this.#floor && item.isHeavy) this.#heavyReplyTick = this.#context.tick;
     const isTraced = this.#context.traces && !item.read;
     if (isTraced) item.context?.trace?.reached("chosen", { group: this.#group });

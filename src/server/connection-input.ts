@@ -84,6 +84,7 @@ export interface InputHost<Owner> {
 interface InputOwner {
   readonly session: ClientSession;
   readonly isLoggedIn: boolean;
+  readonly stream: { readonly isResending: boolean } | null;
   onAccessChanged: (() => void) | null;
   reply(reply: Reply, args: readonly string[]): void;
   flush(): void;
@@ -163,6 +164,10 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
 
   get isReadFirst(): boolean {
     return (this.pausedBy & PAUSE.staleInput) !== 0;
+  }
+
+  get isResending(): boolean {
+    return this.#owner.stream?.isResending === true;
   }
 
   /** Delays all commands until {@link goOn}, so that all pending input is read first. */

@@ -12,7 +12,6 @@
  * pipelines, such as a bulk load, get their turns quickly and are only slowed down.
  */
 import type { Millis } from "../base/ids.ts";
-import { FORWARDED_OPERATIONS_MAX } from "../base/limits.ts";
 import type { Clock, Scheduler } from "../base/ports.ts";
 import { AcceptBacklog } from "./accept-backlog.ts";
 
@@ -21,12 +20,6 @@ export const INTAKE_COMMANDS_MAX = 4_096;
 
 /** The most commands that are rejected per event loop iteration. A rejection costs a fraction of a replicated write. */
 const REJECTIONS_MAX = 4 * INTAKE_COMMANDS_MAX;
-
-/**
- * With this many uncommitted writes, the disks or the followers are the bottleneck, and more would only time out. It
- * leaves room for the leader's own clients when two followers forward as much as they may.
- */
-export const INTAKE_WRITES_MAX = 3 * FORWARDED_OPERATIONS_MAX;
 
 /** The fraction of the request timeout for which a command may wait to start. The rest is left for replication. */
 const WAIT_PART = 0.4;
@@ -44,13 +37,15 @@ const POLL_MS = 5;
 export interface IntakeClient {
   /** True while `StaleInput` holds the connection's commands. The connection keeps its place in the queue. */
   readonly isReadFirst: boolean;
+  /** True if the next command may have run on another node. It is never rejected, because its client needs the result. */
+  readonly isResending: boolean;
   /** Runs buffered commands for as long as {@link Intake.admits} allows. */
   takeTurn(): void;
 }
 
 export class Intake {
-  /** Returns the number of writes that the groups led by this node have accepted and not yet committed. */
-  writesInFlight = (): number => 0;
+  /** Returns true while the disks or other nodes are the bottleneck, so that further commands would only time out. */
+  isBacklogged = (): boolean => false;
   readonly backlog: AcceptBacklog;
   readonly #clock: Clock;
   readonly #scheduler: Scheduler;
@@ -126,14 +121,14 @@ export class Intake {
   }
 
   get #hasBudget(): boolean {
-    return this.#started < INTAKE_COMMANDS_MAX && this.writesInFlight() < INTAKE_WRITES_MAX;
+    return this.#started < INTAKE_COMMANDS_MAX && !this.isBacklogged();
   }
 
   #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    if (this.writesInFlight() < INTAKE_WRITES_MAX) this.#scheduler.defer(this.#serve);
-    else this.#scheduler.after(POLL_MS, this.#serve);
+    if (this.isBacklogged()) this.#scheduler.after(POLL_MS, this.#serve);
+    else this.#scheduler.defer(this.#serve);
   }
 
   #endYield(): void {
@@ -162,9 +157,8 @@ export class Intake {
     for (const [client, sinceMs] of this.#waiting) {
       if (client.isReadFirst) continue;
       if (this.#hasBudget) this.#started += this.#giveTurn(client, false);
-      else if (sinceMs < lateMs && rejected < REJECTIONS_MAX)
-        rejected += this.#giveTurn(client, true);
-      else break;
+      else if (sinceMs >= lateMs || rejected >= REJECTIONS_MAX) break;
+      else if (!client.isResending) rejected += this.#giveTurn(client, true);
     }
   }
 

@@ -1,8 +1,8 @@
 /** The requests that a node forwards in one turn share a message, and so do their replies. */
 import * as assert from "uvu/assert";
 import { ByteWriter } from "../../src/base/bytes.ts";
-import { FORWARD_BATCH_REQUESTS_MAX } from "../../src/base/limits.ts";
-import { NO_LEADER_IN_TIME } from "../../src/group/error-replies.ts";
+import { FORWARD_BATCH_REQUESTS_MAX, FORWARDED_OPERATIONS_MAX } from "../../src/base/limits.ts";
+import { NO_LEADER_IN_TIME, TOO_MANY_IN_FLIGHT } from "../../src/group/error-replies.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
 import { encodePeerBody } from "../../src/wire/peer-codec.ts";
 import { batchLength } from "../../src/wire/peer-messages.ts";
@@ -54,6 +54,29 @@ function ready(options: Parameters<typeof ClusterWorld.ready>[0] = {}) {
 }
 
 suite("replica/forward-batches", (test) => {
+  test("requests beyond the reply window wait in order, while the node reports a backlog", () => {
+    const { world, origin } = ready();
+
+    const answers = increments(origin, 2 * FORWARDED_OPERATIONS_MAX + 1);
+    assert.ok(origin.core.isBacklogged());
+
+    const replies = answers.map((answer) => world.answered(answer));
+    assert.is(replies.pop(), TOO_MANY_IN_FLIGHT);
+    assert.ok(replies.every((reply, index) => reply === index + 1));
+    assert.not.ok(origin.core.isBacklogged());
+  });
+
+  test("a group that has stopped replying is no backlog, so it does not delay other groups", () => {
+    const { world, origin } = ready();
+    for (const node of world.nodes) if (node !== origin) node.kill();
+
+    increments(origin, FORWARDED_OPERATIONS_MAX);
+    world.pass(1_000);
+    assert.ok(origin.core.isBacklogged());
+    world.pass(600);
+    assert.not.ok(origin.core.isBacklogged());
+  });
+
   test("the writes and reads of one turn share a message, and run in their order", () => {
     const { world, origin } = ready();
 

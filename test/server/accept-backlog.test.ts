@@ -14,7 +14,11 @@ class Loop {
   nowMs = 0;
   turns = 0;
   readonly tasks: (() => void)[] = [];
-  readonly client = { isReadFirst: false, takeTurn: () => void (this.turns += 1) };
+  readonly client = {
+    isReadFirst: false,
+    isResending: false,
+    takeTurn: () => void (this.turns += 1),
+  };
   readonly intake = new Intake(
     {
       clock: { monotonicMs: () => this.nowMs } as Clock,

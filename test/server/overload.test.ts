@@ -10,7 +10,7 @@ import { loadConfiguration } from "../../src/config/load.ts";
 import { Settings } from "../../src/config/settings.ts";
 import type { RoutedSink } from "../../src/router/lane.ts";
 import { Dispatcher } from "../../src/server/dispatcher.ts";
-import { INTAKE_COMMANDS_MAX, INTAKE_WRITES_MAX } from "../../src/server/intake.ts";
+import { INTAKE_COMMANDS_MAX } from "../../src/server/intake.ts";
 import { Server } from "../../src/server/server.ts";
 import { fakeServer } from "../commands/fakes.ts";
 import { encodeCommand } from "../support/resp-client.ts";
@@ -191,7 +191,7 @@ suite("server/overload", (test) => {
 
   test("pipelined transactions that have waited too long are rejected together", async () => {
     const stage = new Stage();
-    stage.server.intake.writesInFlight = () => INTAKE_WRITES_MAX;
+    stage.server.intake.isBacklogged = () => true;
     const [client] = stage.connect(1);
     client.push((encodeCommand(["MULTI"]) + SET + encodeCommand(["EXEC"])).repeat(2), "latin1");
     client.sent = 6;
@@ -215,7 +215,7 @@ suite("server/overload", (test) => {
 
   test("while too many writes are uncommitted, pipelined writes wait and are then rejected, but PING is not", async () => {
     const stage = new Stage();
-    stage.server.intake.writesInFlight = () => INTAKE_WRITES_MAX;
+    stage.server.intake.isBacklogged = () => true;
     const [client] = stage.connect(1);
     for (const command of [SET, SET, PING, SET]) client.send(command, 1);
     while (stage.nowMs < WAIT_MS_MAX) await stage.iterate(WAIT_MS_MAX / 4);
@@ -231,13 +231,13 @@ suite("server/overload", (test) => {
       [1_000, 1],
     ] as const) {
       const stage = new Stage();
-      stage.server.intake.writesInFlight = () => INTAKE_WRITES_MAX;
+      stage.server.intake.isBacklogged = () => true;
       const [client] = stage.connect(1);
       client.send(SET, 3);
       await stage.iterate(waitedMs);
       client.push(null);
       await stage.iterate(1);
-      stage.server.intake.writesInFlight = () => 0;
+      stage.server.intake.isBacklogged = () => false;
       for (let round = 0; round < 3; round += 1) await stage.iterate(1);
       assert.is(stage.started, started);
       assert.is(client.replies.length, started);

@@ -16,6 +16,8 @@ export interface StreamCommand {
 export interface ConnectionStream {
   /** The command that was decoded last. */
   readonly current: StreamCommand;
+  /** True if the command after {@link current} may have run on another node. */
+  readonly isResending: boolean;
   /** Receives each command instead of the server. */
   dispatch(args: readonly string[]): void;
   /** Corrects a reply to the current command that does not come from a group [S3]. */

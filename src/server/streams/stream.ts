@@ -107,8 +107,12 @@ export class Stream implements ConnectionStream {
     this.#isInTransaction = restart < answered;
     // A protocol error counts as the reply to the previous command, and must not move the answered offset back.
     this.current = {
-      ...{ stream: this, name: null, offset: answered },
-      ...{ isReplayed: false, command: null, kind: "plain" },
+      stream: this,
+      name: null,
+      offset: answered,
+      isReplayed: false,
+      command: null,
+      kind: "plain",
     };
     this.socket = new StreamSocket(
       {
@@ -119,6 +123,10 @@ export class Stream implements ConnectionStream {
       },
       host.scheduler,
     );
+  }
+
+  get isResending(): boolean {
+    return this.current.offset < this.#opened.resentThrough;
   }
 
   /** Starts the connection, which uses {@link socket}. Returns false if the frame's state or cursor is malformed. */
