@@ -130,7 +130,7 @@ export const NODE_STATES = ["ready", "unready", "leaving"] as const;
 
 export interface StatusFrame {
   readonly kind: "status";
-  /** False if the node has sent it without a probe, because it is leaving. */
+  /** False if the node has sent it without a probe, because it is leaving or busy. */
   readonly isReply: boolean;
   readonly node: NodeId;
   readonly cluster: string;

@@ -1,13 +1,14 @@
 /**
  * Decides when streams should leave a link. An overloaded node looks like a frozen one, so a link is left only for one
- * that does better at the same time, and each false alarm makes the agent more patient.
+ * that does better at the same time. Each false alarm makes the agent more patient, and so does a backlog of commands,
+ * which a move would add to the cluster's work a second time.
  */
 import type { Millis } from "../base/ids.ts";
 import type { Link, LinkedStream } from "./link.ts";
 
 type AnyLink = Pick<
   Link<LinkedStream>,
-  "status" | "silentMs" | "heardAtMs" | "probedAtMs" | "roundTripMs"
+  "status" | "silentMs" | "heardAtMs" | "probedAtMs" | "roundTripMs" | "busyReports"
 >;
 
 /** How long a node may be silent, or wait for its leaders, in addition to a few round trips. */
@@ -15,7 +16,19 @@ const PATIENCE_MS: Millis = 200;
 const PATIENCE_ROUND_TRIPS = 4;
 const PATIENCE_FACTOR_MAX = 8;
 
-/** A move was a false alarm if its link works again within this time. */
+/** The agent's unanswered input that a busy node works through in a millisecond. */
+const BACKLOG_BYTES_PER_MS = 384;
+
+/** The time to log and apply the input of all clients that a node reads between two reports of a burst. */
+const BUSY_REPORT_MS: Millis = 150;
+
+/** The most that these backlogs raise the patience to. Redisson gives up on a request after three seconds. */
+const BACKLOG_MS_MAX: Millis = 2_000;
+
+/** Input that arrives this long after the last reply is a result of the delay, not its cause. */
+const BACKLOG_GROWTH_MS: Millis = 50;
+
+/** A move was a false alarm if its link works again within this time, in addition to that of the backlog. */
 const FALSE_ALARM_MS: Millis = 1_000;
 
 /** The patience is halved after this long without a false alarm. */
@@ -35,8 +48,11 @@ export const TROUBLE_TEXTS: Readonly<Record<Trouble, string>> = {
 export class Judge {
   #factor = 1;
   #changedAtMs: Millis = 0;
+  #backlogMs: Millis = 0;
+  /** The first tick after the last reply, or after the agent was last idle. */
+  #progressAtMs: Millis = 0;
   /** The link that was last left, until it is known whether that was a false alarm. */
-  #suspect: { readonly link: AnyLink; readonly leftAtMs: Millis } | null = null;
+  #suspect: { readonly link: AnyLink; readonly untilMs: Millis } | null = null;
   /** For each link in trouble, the time since which another has been doing better. */
   readonly #behindSinceMs = new WeakMap<AnyLink, Millis>();
 
@@ -45,8 +61,10 @@ export class Judge {
     return this.#suspect !== null;
   }
 
-  troubleOf(link: AnyLink, nowMs: Millis): Trouble | null {
-    const patienceMs = this.#patienceMs(link);
+  troubleOf(link: AnyLink, nowMs: Millis, busyReports = link.busyReports): Trouble | null {
+    const usualMs = this.#patienceMs(link);
+    const busyMs = usualMs + this.#backlogMs + BUSY_REPORT_MS * busyReports;
+    const patienceMs = Math.max(usualMs, Math.min(busyMs, BACKLOG_MS_MAX));
     if (link.silentMs(nowMs) >= patienceMs) return "silent";
     if (link.status?.state === "unready") return "unready";
     return (link.status?.stalledMs ?? 0) >= patienceMs ? "stalled" : null;
@@ -75,7 +93,9 @@ export class Judge {
     const working = trouble === null ? undefined : heard.find((other) => this.works(other, nowMs));
     if (trouble === "silent")
       return working ?? heard.find((other) => this.responds(other, nowMs)) ?? null;
-    if (working === undefined) {
+    // A busy node may be the leader for which the link's node is waiting.
+    const busyReports = others.reduce((sum, other) => sum + other.busyReports, link.busyReports);
+    if (working === undefined || this.troubleOf(link, nowMs, busyReports) === null) {
       this.#behindSinceMs.delete(link);
       return null;
     }
@@ -85,19 +105,30 @@ export class Judge {
   }
 
   left(link: AnyLink, nowMs: Millis): void {
-    this.#suspect = { link, leftAtMs: nowMs };
+    // The previous move has not helped.
+    if (this.#suspect !== null) this.#doublePatience(nowMs);
+    this.#suspect = { link, untilMs: nowMs + FALSE_ALARM_MS + this.#backlogMs };
   }
 
-  tick(nowMs: Millis): void {
+  /** `hasProgressed` is true if a wait has begun, or a stream has received a reply or a link, since the last tick. */
+  tick(nowMs: Millis, backlogBytes: number, hasProgressed: boolean): void {
+    if (hasProgressed) this.#progressAtMs = nowMs;
+    const backlogMs = Math.min(backlogBytes / BACKLOG_BYTES_PER_MS, BACKLOG_MS_MAX);
+    if (backlogMs < this.#backlogMs || nowMs - this.#progressAtMs <= BACKLOG_GROWTH_MS)
+      this.#backlogMs = backlogMs;
     const suspect = this.#suspect;
-    if (suspect !== null && nowMs - suspect.leftAtMs > FALSE_ALARM_MS) this.#suspect = null;
+    if (suspect !== null && nowMs > suspect.untilMs) this.#suspect = null;
     else if (suspect !== null && this.works(suspect.link, nowMs)) {
       this.#suspect = null;
-      this.#factor = Math.min(2 * this.#factor, PATIENCE_FACTOR_MAX);
-      this.#changedAtMs = nowMs;
+      this.#doublePatience(nowMs);
     }
     if (this.#factor === 1 || nowMs - this.#changedAtMs < CALM_MS) return;
     this.#factor /= 2;
+    this.#changedAtMs = nowMs;
+  }
+
+  #doublePatience(nowMs: Millis): void {
+    this.#factor = Math.min(2 * this.#factor, PATIENCE_FACTOR_MAX);
     this.#changedAtMs = nowMs;
   }
 

@@ -22,6 +22,9 @@ const ROUND_TRIP_WEIGHT = 1 / 8;
 /** Twice the interval at which nodes refresh the cursors of subscribers. */
 const YOUNG_MS: Millis = 2_000;
 
+/** A node that answers a probe this long after it has last reported a burst is no longer busy. */
+const BURST_MS: Millis = 1_500;
+
 /** A stream, as its link sees it. */
 export interface LinkedStream {
   output(frame: OutFrame): void;
@@ -47,6 +50,9 @@ export class Link<Stream extends LinkedStream> {
   probedAtMs: Millis;
   /** An estimate that ignores delays, because those of a busy node would make the agent too patient. */
   roundTripMs: Millis = 0;
+  /** How often the node has reported that it is still reading its current burst of input. */
+  busyReports = 0;
+  #busyAtMs: Millis = 0;
   #acceptedAtMs: Millis = Infinity;
   #isProbeOpen = true;
   #statusAtMs: Millis = 0;
@@ -181,6 +187,10 @@ export class Link<Stream extends LinkedStream> {
     if (previous === null) this.#acceptedAtMs = this.heardAtMs;
     this.status = status;
     this.#statusAtMs = this.heardAtMs;
+    if (!status.isReply && status.state === "ready") {
+      this.busyReports += 1;
+      this.#busyAtMs = this.heardAtMs;
+    } else if (this.probedAtMs - this.#busyAtMs > BURST_MS) this.busyReports = 0;
     if (status.isReply && this.#isProbeOpen) {
       this.#isProbeOpen = false;
       // The first sample includes the handshakes of TCP and TLS. Later ones correct it.

@@ -186,7 +186,10 @@ export class Server {
           "bytes buffered for it";
         this.#warn(`${text}; see --output-buffer-limit`, connection.session.address);
       },
-      inputCame: () => this.#staleInput.look(),
+      inputCame: ({ input }) => {
+        this.#staleInput.look();
+        this.#links?.inputCame(input.chunkAtMs);
+      },
       inputEnded: (connection) => {
         this.#evacuation?.clientLeft(connection);
         // A client that has given up may have continued on another node, so its delayed commands must not run.

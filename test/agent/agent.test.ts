@@ -97,6 +97,75 @@ suite("agent: moving", (test) => {
     for (let round = 0; round < 3; round += 1) assert.ok(pauseOf(scene, 2_000) < 400);
   });
 
+  test("a backlog earns a node up to two seconds, until it is answered", () => {
+    const scene = started();
+    const { cluster, agent } = scene;
+    const burst = (): unknown =>
+      Array.from({ length: 50 }, () => agent.connect("b".repeat(20_000)));
+    const { length } = agent.moves;
+    burst();
+    pauseOf(scene, 1_500);
+    assert.is(agent.moves.length, length);
+    assert.ok(pauseOf(scene, 2_000) < 400);
+
+    burst();
+    assert.ok(pauseOf(scene, 4_000) < 2_200);
+    cluster.pass(100);
+    assert.is(agent.moves.length, length + 2);
+  });
+
+  test("requests that pile up behind a frozen node do not delay the move", () => {
+    const { cluster, agent, client } = started();
+    const { node } = agent;
+    node.freeze(3_000);
+    for (let ms = 0; ms < 450; ms += 1) {
+      client.send("b".repeat(500));
+      cluster.pass(1);
+    }
+
+    assert.is.not(agent.node, node);
+  });
+
+  test("a node that reports a burst gets time to apply it, but only that once", () => {
+    const scene = started();
+    const { length } = scene.agent.moves;
+    scene.agent.node.reportBusy(6);
+    pauseOf(scene, 900);
+    assert.is(scene.agent.moves.length, length);
+
+    scene.cluster.pass(2_000);
+    assert.ok(pauseOf(scene, 2_000) < 400);
+  });
+
+  test("a node may wait longer for its leader while another node is busy, but not for ever", () => {
+    const { cluster, agent } = started();
+    const { node } = agent;
+    const stall = (stalledMs: number): void => {
+      node.become({ stalledMs });
+      for (let ms = 0; ms < 2_000; ms += 100) {
+        cluster.nodes.find((other) => other !== node)?.reportBusy(6);
+        cluster.pass(100);
+      }
+    };
+    stall(800);
+    assert.is(agent.node, node);
+
+    stall(2_000);
+    assert.is.not(agent.node, node);
+  });
+
+  test("a move that has not helped doubles the patience", () => {
+    const { cluster, agent, client } = started(undefined, 5);
+    for (let moves = 0; moves < 2; moves += 1) {
+      agent.node.freeze(2_000);
+      client.send("b");
+      cluster.pass(400);
+    }
+    cluster.pass(3_000);
+
+    assert.is(Math.floor(pauseOf({ cluster, agent, client }, 2_000) / 200), 2);
+  });
+
   test("the agent stays while no other node does better", () => {
     const { cluster, agent, client } = started();
     const { length } = agent.moves;

@@ -35,6 +35,7 @@ export class FakeNode {
   /** What has arrived outside of links. */
   relayed = "";
   readonly #resets = new Set<() => void>();
+  readonly #reporters: ((isReply: boolean) => void)[] = [];
   /** The connections that their agent has not closed. */
   readonly #open = new Set<PipeEvents>();
 
@@ -53,6 +54,11 @@ export class FakeNode {
 
   freeze(ms: number): void {
     this.process.pause(ms * 1000);
+  }
+
+  /** Reports a burst of input on all links. */
+  reportBusy(times: number): void {
+    for (const report of this.#reporters) for (let at = 0; at < times; at += 1) report(false);
   }
 
   kill(): void {
@@ -104,8 +110,9 @@ export class FakeNode {
       writeFrame(writer, frame);
       reply(writer.take());
     };
-    const report = (): void =>
-      send({ kind: "status", isReply: true, node: 1, stamp: 0, ...this.status });
+    const report = (isReply = true): void =>
+      send({ kind: "status", isReply, node: 1, stamp: 0, ...this.status });
+    this.#reporters.push(report);
     reply(Buffer.from(LINK_ACCEPTED));
     report();
     return (chunk) =>

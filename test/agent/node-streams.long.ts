@@ -67,6 +67,15 @@ class TestNode {
     this.events.runUntil(this.events.nowUs + ms * 1000);
   }
 
+  /** From now on, the node's clock advances by `ms` for each pipelined command. */
+  slowDownCommands(ms: number): void {
+    const { clock } = present(this.#cluster.nodes[0], "the cluster has a node");
+    const read = clock.monotonicMs.bind(clock);
+    let aheadMs = 0;
+    clock.monotonicMs = () => read() + aheadMs;
+    this.frontEnd.intake.isBacklogged = () => ((aheadMs += ms), false);
+  }
+
   /** Runs commands on a new stream, and returns its link. */
   run(...commands: readonly string[]): TestLink {
     const link = new TestLink(this);
@@ -208,6 +217,35 @@ suite("streams on a simulated node", (test) => {
     link.send({ ...OPEN, resentThrough: 100 }, link.data("SET k v EX never"));
 
     assert.match(link.text, /^-UNKNOWN .*ERR/);
+  });
+
+  test("an overloaded node rejects new commands, but keeps resent ones until it can run them", () => {
+    const node = new TestNode();
+    node.frontEnd.intake.isBacklogged = () => true;
+    const link = new TestLink(node);
+    const data = link.data("INCR k", "INCR k", "INCR k");
+    link.send({ ...OPEN, resentThrough: data.bytes.length }, data);
+    const other = node.run("INCR l", "INCR l");
+    node.pass(3_000);
+    assert.match(other.text, "-TRYAGAIN this node is overloaded");
+
+    node.frontEnd.intake.isBacklogged = () => false;
+    node.pass(100);
+    assert.is(link.text, ":1\r\n:2\r\n:3\r\n");
+  });
+
+  test("a node reports a long burst of input on all links, and nothing otherwise", () => {
+    const node = new TestNode();
+    const idle = new TestLink(node);
+    const reports = (): number =>
+      idle.frames.filter((frame) => frame.kind === "status" && !frame.isReply).length;
+    const link = node.run("INCR k");
+    for (let round = 0; round < 10; round += 1) link.send(link.data("INCR k", "INCR k"));
+    assert.is(reports(), 0);
+
+    node.slowDownCommands(30);
+    link.send(...Array.from({ length: 6 }, () => link.data("INCR k")));
+    assert.is(reports(), 2);
   });
 
   test("a subscriber that comes from a node that was ahead gets only later messages", () => {

@@ -44,6 +44,7 @@ export class Link implements StreamCarrier {
   #lastHandle = 0;
   #isAdmitted = false;
   #isFlushWanted = false;
+  #hasAnsweredProbe = false;
   #isClosed = false;
 
   /** Takes over the socket of a connection that has requested a link. */
@@ -68,6 +69,13 @@ export class Link implements StreamCarrier {
     this.#wantFlush();
   }
 
+  /** Writes a status without waiting for the end of the event loop iteration, which may be long. */
+  sendNow(status: StatusFrame): void {
+    if (this.#isClosed) return;
+    writeFrame(this.#writer, status);
+    this.#write();
+  }
+
   wantsFlush(stream: Stream): void {
     this.#dirty.add(stream);
     this.#wantFlush();
@@ -87,11 +95,8 @@ export class Link implements StreamCarrier {
       this.#dirty.clear();
     }
     this.#isFlushWanted = false;
-    if (this.#isClosed || this.#writer.length === 0) return;
-    writeDirectly(this.socket, this.#descriptor, Buffer.from(this.#writer.written()));
-    this.#writer.reset();
-    // Without the agent's credit, the streams soon reach their own limits.
-    if (this.socket.writableLength >= OUTPUT_PAUSE_BYTES) this.socket.pause();
+    this.#hasAnsweredProbe = false;
+    if (!this.#isClosed && this.#writer.length > 0) this.#write();
   }
 
   /** Closes the link. Its agent resumes the streams elsewhere. */
@@ -101,6 +106,13 @@ export class Link implements StreamCarrier {
     for (const stream of this.streams.values()) stream.abandon();
     this.socket.destroy();
     this.#host.closed(this, problem);
+  }
+
+  #write(): void {
+    writeDirectly(this.socket, this.#descriptor, Buffer.from(this.#writer.written()));
+    this.#writer.reset();
+    // Without the agent's credit, the streams soon reach their own limits.
+    if (this.socket.writableLength >= OUTPUT_PAUSE_BYTES) this.socket.pause();
   }
 
   #wantFlush(): void {
@@ -126,6 +138,9 @@ export class Link implements StreamCarrier {
   #handle(frame: AgentFrame): boolean {
     if (frame.kind === "probe") {
       this.send(this.#host.status(frame.isUrgent ? "urgent" : "idle"));
+      // An agent has one probe open at a time. A flood of them must not cost a system call each.
+      if (!this.#hasAnsweredProbe) this.#write();
+      this.#hasAnsweredProbe = true;
       return true;
     }
     if (frame.kind === "open") return this.#open(frame);

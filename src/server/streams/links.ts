@@ -20,6 +20,9 @@ import { Link } from "./link.ts";
 import { MessageLog } from "./message-log.ts";
 import type { StreamSocket } from "./stream-socket.ts";
 
+/** A node that has been reading input for this long reports to its agents. With many links, that is work too. */
+const BUSY_MS = { least: 50, perLink: 0.1 };
+
 /** The part of the server that links use. */
 export interface LinkServer {
   readonly pubsub: PubSub;
@@ -48,6 +51,8 @@ export class Links {
   readonly #check: LeaderCheck;
   readonly #warning = new WarningThrottle();
   #dirty: Link[] = [];
+  /** When the first input since the last flush or report arrived. */
+  #busySinceMs: Millis | null = null;
   /** Null until the first link, so that a node without agents pays nothing. */
   #host: LinkHost | null = null;
 
@@ -91,7 +96,19 @@ export class Links {
     for (const link of this.#links.values()) link.send(this.#status("unasked"));
   }
 
+  /**
+   * Call this for each input of a client. In a burst, probes wait unread behind that input, and the agents would take
+   * the node for frozen and repeat the burst on the next one.
+   */
+  inputCame(nowMs: Millis): void {
+    const busyMs = nowMs - (this.#busySinceMs ??= nowMs);
+    if (busyMs < BUSY_MS.least + BUSY_MS.perLink * this.#links.size) return;
+    this.#busySinceMs = nowMs;
+    for (const link of this.#links.values()) link.sendNow(this.#status("unasked"));
+  }
+
   flush(): void {
+    this.#busySinceMs = null;
     if (this.#dirty.length === 0) return;
     const dirty = this.#dirty;
     this.#dirty = [];

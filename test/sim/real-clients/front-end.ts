@@ -83,6 +83,10 @@ export class FrontEnd implements NodeFrontEnd {
     };
   }
 
+  get intake(): Server["intake"] {
+    return this.#server.intake;
+  }
+
   get isListening(): boolean {
     return this.#port !== null && this.process.alive && !this.#hasClosedPorts;
   }
