@@ -59,7 +59,7 @@ export function descriptorOf(socket: Socket): number {
 }
 
 /** Replaces `socket.write(bytes)`. */
-export function writeDirectly(socket: Socket, descriptor: number, bytes: Buffer): void {
+export function writeDirectly(socket: Socket, descriptor: number, bytes: Uint8Array): void {
   let written = 0;
   // The descriptor of a destroyed socket may belong to another file by now. Only stream writes restart a timeout.
   if (

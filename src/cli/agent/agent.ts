@@ -21,6 +21,7 @@ import { complain, EXIT, UsageError } from "../output/complain.ts";
 import { AGENT_COMMAND, AGENT_READY_WAIT_MS, AGENT_STOP_MS } from "../own-commands.ts";
 import { loadProcessConfiguration, ownDuration, splitOptions } from "../own-options.ts";
 import { AgentLog } from "./agent-log.ts";
+import { serveSocket } from "./application-socket.ts";
 import { Listeners } from "./listeners.ts";
 import { awaitAgent } from "./readiness.ts";
 import { entranceOf, remoteHost, Settings, type Entrance } from "./settings.ts";
@@ -74,7 +75,7 @@ class AgentProcess {
     const log = this.#log;
     const accept = (socket: Socket): void => {
       if (this.#agent === null) socket.destroy();
-      else forwardEvents(socket, this.#agent.accept(pipeOf(socket), socket.remotePort ?? 0));
+      else serveSocket(this.#agent, socket);
     };
     await this.#listeners.open(entrance, accept, ({ message }) =>
       log.error(`cannot accept a connection: ${message}`),
