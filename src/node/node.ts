@@ -20,7 +20,7 @@ import type { AutoJoin } from "./auto-join.ts";
 import { awaitVerdict, checkDirectory } from "./bootstrap.ts";
 import { deleteSignalsOnceUsed } from "./bootstrap-signal.ts";
 import { listenToAll, loadTls } from "./client-ports.ts";
-import { systemClock, systemScheduler } from "./clock.ts";
+import { eventLoopBusyMs, systemClock, systemScheduler } from "./clock.ts";
 import { listenToPeers } from "./cluster.ts";
 import type { DataFolder } from "./data-folder.ts";
 import { openDataFolder, storageError } from "./data-folder.ts";
@@ -71,6 +71,7 @@ export async function startNode(
     warn: (text, address) => log.warn({ address }, text),
     tickMs: configuration.tickMs,
     memoryBytes: memory.memoryBytes,
+    busyMs: eventLoopBusyMs,
   });
   checkDirectory(configuration);
   const sinks = await openHistorySinks(configuration, stdout, log);

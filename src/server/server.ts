@@ -130,6 +130,8 @@ export class Server {
     readonly tickMs: Millis;
     /** The memory of the container or machine. @default unlimited */
     readonly memoryBytes?: number;
+    /** Returns the total time in which the event loop has not been idle. @default always idle */
+    readonly busyMs?: () => Millis;
   }) {
     const { memoryBytes = Infinity } = options;
     const heldBytesMax = Math.min(CLIENTS_HELD_INPUT_BYTES_MAX, memoryBytes / HELD_INPUT_PARTS);

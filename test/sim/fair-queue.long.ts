@@ -171,6 +171,16 @@ suite(
       assert.ok(Math.max(...waits) < 100, `a command waited ${Math.max(...waits)} ms to start`);
     });
 
+    test("the queue does not move into the log of slow, saturated nodes", () => {
+      const loads = [{ flow: 0, clients: 600, workMs: 0.5 }, light(1)];
+      const shape = { nodes: 3, roundTripMs: 2, durationMs: 12_000, slowness: 8, loads };
+      const waits = new QueueRun(shape, "saturated").sent.flatMap(({ load, sentMs, answeredMs }) =>
+        load === loads[1] && sentMs > 6_000 && answeredMs < Infinity ? answeredMs - sentMs : [],
+      );
+      assert.ok(waits.length > 0);
+      assert.ok(Math.max(...waits) < 400, `a light flow waited ${Math.max(...waits)} ms`);
+    });
+
     test("commands that wait for a failed group hold up no other flow", () => {
       simulate(
         "stuck",

@@ -1652,6 +1652,13 @@ export const MUTANTS: readonly Mutant[] = [
     scenario: { file: "sim/fair-queue.long.ts", title: "is alone" },
   },
   {
+    title: "the window of a busy node grows with its own queueing delay",
+    file: "server/tenants/command-queue.ts",
+    find: "Math.max(0, 1 - busyPart)",
+    replace: "1",
+    scenario: { file: "sim/fair-queue.long.ts", title: "saturated nodes" },
+  },
+  {
     title: "a first burst of large reads counts as free",
     file: "server/tenants/estimates.ts",
     find: "if (!command.isScript) return NEW_KIND_MS;",

@@ -19,9 +19,13 @@ import type { Turns } from "./turns.ts";
 /** The unanswered work per queue while several flows are active. A command with more work is long. */
 export const SHARED_WINDOW_MS: Millis = 10;
 
-/** The window of short commands grows by this part of the time that replies take, which a slow disk can make long. */
+/**
+ * The window of short commands grows by this part of the time that replies take while the node is idle, which a slow disk
+ * can make long. On a busy node, a larger window would only move the queue into the log, where flows take no turns.
+ */
 const LATENCY_PART = 1 / 20;
 const LATENCY_DECAY = 0.9;
+const IDLE_SAMPLE_MS: Millis = 100;
 
 /** The window of a flow that is alone. It keeps the groups busy, and limits the first wait of a flow that joins. */
 export const ALONE_WINDOW_MS: Millis = 100;
@@ -94,6 +98,7 @@ export class CommandQueue {
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #scheduler: Pick<Scheduler, "after" | "defer">;
   readonly #readReports: () => void;
+  readonly #busyMs: () => Millis;
   readonly #flows: Pick<Flows, "isShared" | "nodesOf">;
   readonly #estimates: Estimates;
   readonly #turns: Turns;
@@ -104,6 +109,8 @@ export class CommandQueue {
   #finished: Running[] = [];
   /** The longest time that recent short commands took. */
   #latencyMs = 0;
+  /** The part of the time up to `atMs` in which the event loop was idle. */
+  #idle = { part: 1, atMs: 0, busyMs: 0 };
   #isDeferred = false;
   #hasTimer = false;
 
@@ -112,6 +119,7 @@ export class CommandQueue {
       readonly clock: Pick<Clock, "monotonicMs">;
       readonly scheduler: Pick<Scheduler, "after" | "defer">;
       readonly readReports: () => void;
+      readonly busyMs?: () => Millis;
     },
     flows: Pick<Flows, "isShared" | "nodesOf">,
     estimates: Estimates,
@@ -120,6 +128,7 @@ export class CommandQueue {
     this.#clock = ports.clock;
     this.#scheduler = ports.scheduler;
     this.#readReports = ports.readReports;
+    this.#busyMs = ports.busyMs ?? (() => 0);
     this.#flows = flows;
     this.#estimates = estimates;
     this.#turns = turns;
@@ -159,7 +168,8 @@ export class CommandQueue {
     const { isShared } = this.#flows;
     if (isShared && nowMs < (window.pausedUntilMs.get(flow) ?? nowMs)) return false;
     if ((window.unansweredMs.get(flow) ?? 0) < RESERVED_MS) return true;
-    const extraMs = window === this.#windows.short ? LATENCY_PART * this.#latencyMs : 0;
+    const idleMs = window === this.#windows.short ? this.#idle.part * this.#latencyMs : 0;
+    const extraMs = LATENCY_PART * idleMs;
     return isNext && window.totalMs < extraMs + (isShared ? SHARED_WINDOW_MS : ALONE_WINDOW_MS);
   }
 
@@ -232,6 +242,11 @@ export class CommandQueue {
 
   #serve(): void {
     const nowMs = this.#clock.monotonicMs();
+    if (nowMs - this.#idle.atMs >= IDLE_SAMPLE_MS) {
+      const busyMs = this.#busyMs();
+      const busyPart = (busyMs - this.#idle.busyMs) / (nowMs - this.#idle.atMs);
+      this.#idle = { part: Math.max(0, 1 - busyPart), atMs: nowMs, busyMs };
+    }
     for (const running of this.#finished) {
       const tookMs = Math.min(nowMs - running.startedAtMs, OVERDUE_MS);
       if (running.window === this.#windows.short)

@@ -39,6 +39,7 @@ interface Ports {
   readonly scheduler: Pick<Scheduler, "after" | "defer">;
   /** Delays the input of all connections if the process has just been paused; see `StaleInput`. */
   readonly detectPause: () => void;
+  readonly busyMs?: () => Millis;
 }
 
 /** A series of delayed commands of one connection, each of which arrived before the previous one started. */

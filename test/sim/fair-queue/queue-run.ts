@@ -45,6 +45,8 @@ export interface Shape {
   readonly roundTripMs: number;
   readonly durationMs: number;
   readonly loads: readonly Load[];
+  /** How many times as long as estimated all work takes. @default 1 */
+  readonly slowness?: number;
 }
 
 const STEPS_PER_MS = 200_000;
@@ -59,6 +61,7 @@ export class QueueRun {
   readonly #random: Prng;
   readonly #reports: { text: string; atMs: number }[];
   #logFreeAtMs = 0;
+  #logBusyMs = 0;
 
   constructor(shape: Shape, seed: string) {
     this.shape = shape;
@@ -92,6 +95,7 @@ export class QueueRun {
       clock: { monotonicMs: () => events.nowMs },
       scheduler: { after, defer: (run) => this.#in(0.05, run) },
       detectPause: () => undefined,
+      busyMs: () => this.#logBusyMs,
     });
     const tell = (): void => {
       const text = traffic.report();
@@ -159,8 +163,10 @@ export class QueueRun {
     if (this.#events.nowMs >= (load.stuckFromMs ?? Infinity)) return this.#in(TIMEOUT_MS, answered);
     const { nowMs } = this.#events;
     const oneWayMs = this.shape.roundTripMs / 2;
-    this.#logFreeAtMs = Math.max(this.#logFreeAtMs, nowMs + oneWayMs) + load.workMs;
+    const tookMs = (this.shape.slowness ?? 1) * load.workMs;
+    this.#logFreeAtMs = Math.max(this.#logFreeAtMs, nowMs + oneWayMs) + tookMs;
     this.#in(this.#logFreeAtMs - nowMs, () => {
+      this.#logBusyMs += tookMs;
       if (load.isRead !== true) this.nodes[0]?.measured(db, sha, STEPS_PER_MS * load.workMs, 0);
       this.#in(oneWayMs, answered);
     });
