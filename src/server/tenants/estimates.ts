@@ -16,7 +16,7 @@ const TRUSTED_SCRIPTS = 8;
 const TRUSTED_MS_LEAST: Millis = 1;
 
 /** The sizes that take a millisecond. Every replica must also store a request. */
-const BYTES_PER_MS = { request: 32 * 1024, reply: 64 * 1024 };
+const BYTES_PER_MS = { request: 16 * 1024, reply: 64 * 1024 };
 
 export interface Command {
   readonly flow: Flow;
