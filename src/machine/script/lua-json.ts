@@ -34,13 +34,17 @@ export function jsonEncode(context: LuaContext, state: LuaState): number {
   if (context.api.lua_gettop(state) !== 1) context.argumentError(state, 1, "expected 1 argument");
   const parts: string[] = [];
   context.legacyCharge(CALL_STEPS);
-  encodeValue(context, state, parts);
+  if (!encodeValue(context, state, parts))
+    context.raise(state, `Cannot serialise, excessive nesting (${context.depth})`);
   context.pushText(state, parts.join(""));
   return 1;
 }
 
-/** Encodes the value on top of the stack and leaves it there. */
-function encodeValue(context: LuaContext, state: LuaState, parts: string[]): void {
+/**
+ * Encodes the value on top of the stack and leaves it there. Returns false if it is nested too deeply, and then leaves
+ * the stack and the depth as they were at that point. Throwing through a thousand calls would take many times as long.
+ */
+function encodeValue(context: LuaContext, state: LuaState, parts: string[]): boolean {
   const { api } = context;
   context.legacyCharge(10);
   context.charge(4);
@@ -48,25 +52,25 @@ function encodeValue(context: LuaContext, state: LuaState, parts: string[]): voi
   switch (type) {
     case 0:
       parts.push("null");
-      return;
+      return true;
     case 1:
       parts.push(api.lua_toboolean(state, -1) !== 0 ? "true" : "false");
-      return;
+      return true;
     case 3:
       parts.push(encodeNumber(context, state));
-      return;
+      return true;
     case 4:
       parts.push(encodeText(context, context.text(state, -1) ?? ""));
-      return;
+      return true;
     case 5:
       context.descend();
-      encodeTable(context, state, parts);
+      if (!encodeTable(context, state, parts)) return false;
       context.depth -= 1;
-      return;
+      return true;
     case 2:
       if (api.lua_touserdata(state, -1) === 0) {
         parts.push("null");
-        return;
+        return true;
       }
   }
   context.raise(state, `Cannot serialise ${TYPE_NAMES[type] ?? "value"}: type not supported`);
@@ -102,11 +106,9 @@ function encodeText(context: LuaContext, text: string): string {
   return `"${escaped}"`;
 }
 
-function encodeTable(context: LuaContext, state: LuaState, parts: string[]): void {
+function encodeTable(context: LuaContext, state: LuaState, parts: string[]): boolean {
   const { api, depth } = context;
-  if (depth > DEPTH_MAX || api.lua_checkstack(state, 4) === 0) {
-    context.raise(state, `Cannot serialise, excessive nesting (${depth})`);
-  }
+  if (depth > DEPTH_MAX || api.lua_checkstack(state, 4) === 0) return false;
   context.unseal(state, api.lua_gettop(state));
   const length = arrayLength(context, state);
   if (length > 0) {
@@ -114,11 +116,11 @@ function encodeTable(context: LuaContext, state: LuaState, parts: string[]): voi
     for (let at = 1; at <= length; at += 1) {
       if (at > 1) parts.push(",");
       api.lua_rawgeti(state, -1, at);
-      encodeValue(context, state, parts);
+      if (!encodeValue(context, state, parts)) return false;
       api.lua_settop(state, -2);
     }
     parts.push("]");
-    return;
+    return true;
   }
   parts.push("{");
   let first = true;
@@ -138,10 +140,11 @@ function encodeTable(context: LuaContext, state: LuaState, parts: string[]): voi
         `Cannot serialise ${TYPE_NAMES[keyType] ?? "value"}: table key must be a number or string`,
       );
     }
-    encodeValue(context, state, parts);
+    if (!encodeValue(context, state, parts)) return false;
     api.lua_settop(state, -2);
   }
   parts.push("}");
+  return true;
 }
 
 /** The highest index of the table on top if it is an array, else 0. */
