@@ -45,7 +45,8 @@ export function matchesGlob(pattern: string, text: string, budget?: MatchBudget)
   let starEnd = 0;
   let free = PATTERN_FREE_COMPARISONS * text.length;
   while (index < text.length) {
-    if (pattern.charCodeAt(at) === STAR) {
+    const token = tokenAt(pattern, at);
+    if (token === STAR) {
       at = skipStars(pattern, at, budget);
       if (at === pattern.length) return true;
       afterStar = at;
@@ -54,7 +55,7 @@ export function matchesGlob(pattern: string, text: string, budget?: MatchBudget)
     }
     if (budget !== undefined) {
       // A class can be as long as the pattern, whether it matches or not.
-      const count = pattern.charCodeAt(at) === BRACKET ? pattern.length - at : 1;
+      const count = token === BRACKET ? pattern.length - at : 1;
       if (isMetered && budget.compare?.(count) === false) return false;
       free -= count;
       if (free < 0) {
@@ -62,7 +63,7 @@ export function matchesGlob(pattern: string, text: string, budget?: MatchBudget)
         if (budget.comparisonsLeft < 0) return false;
       }
     }
-    const next = at < pattern.length ? matchOne(pattern, at, text.charCodeAt(index)) : NO_MATCH;
+    const next = matchOne(pattern, at, token, text.charCodeAt(index));
     if (next !== NO_MATCH) {
       at = next;
       index += 1;
@@ -77,9 +78,14 @@ export function matchesGlob(pattern: string, text: string, budget?: MatchBudget)
   return at >= pattern.length;
 }
 
+/** Returns -1 after the end. One read beyond it would make V8 use a slow path for all later reads. */
+function tokenAt(pattern: string, at: number): number {
+  return at < pattern.length ? pattern.charCodeAt(at) : -1;
+}
+
 function skipStars(pattern: string, start: number, budget?: MatchBudget): number {
   let end = start;
-  while (pattern.charCodeAt(end) === STAR) end += 1;
+  while (tokenAt(pattern, end) === STAR) end += 1;
   if (end - start > PATTERN_FREE_COMPARISONS && budget !== undefined) {
     budget.meter?.(end - start);
     budget.comparisonsLeft -= end - start;
@@ -89,9 +95,9 @@ function skipStars(pattern: string, start: number, budget?: MatchBudget): number
 
 const NO_MATCH = -1;
 
-/** Matches one byte. Returns the next position in the pattern, or {@link NO_MATCH}. */
-function matchOne(pattern: string, at: number, code: number): number {
-  switch (pattern.charCodeAt(at)) {
+/** Matches one byte with the `token` at `at`. Returns the next position in the pattern, or {@link NO_MATCH}. */
+function matchOne(pattern: string, at: number, token: number, code: number): number {
+  switch (token) {
     case QUESTION_MARK:
       return at + 1;
     case BRACKET:
@@ -101,7 +107,7 @@ function matchOne(pattern: string, at: number, code: number): number {
       return pattern.charCodeAt(literal) === code ? literal + 1 : NO_MATCH;
     }
     default:
-      return pattern.charCodeAt(at) === code ? at + 1 : NO_MATCH;
+      return token === code ? at + 1 : NO_MATCH;
   }
 }
 
