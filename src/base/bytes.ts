@@ -126,7 +126,7 @@ export class ByteWriter {
     let position = this.#length;
     let rest = value;
     while (rest >= 0x80000000) {
-      bytes[position++] = (rest % 128) | 0x80;
+      bytes[position++] = (rest & 0x7f) | 0x80;
       rest = Math.floor(rest / 128);
     }
     while (rest >= 0x80) {
@@ -374,7 +374,8 @@ export class ByteReader {
 
   number(): number {
     const doubled = this.varint();
-    if (doubled % 2 === 0) return doubled / 2;
+    // Bit operations keep the low bits of any safe integer. For a large one, `%` would call into the C library.
+    if ((doubled & 1) === 0) return doubled / 2;
     if (doubled === LONG_NUMBER) return this.f64();
     this.fail();
     return 0;

@@ -71,6 +71,9 @@ const LEVEL_FACTOR = 8;
 /** Each of an origin's five fields takes at least one byte. */
 const ORIGIN_BYTES_MIN = 5;
 
+/** Optional fields are assigned to it, because spreading them costs as much as applying several operations. */
+type EntryDraft = { -readonly [Field in keyof Entry]: Entry[Field] };
+
 /** Reused for every entry. This is safe because {@link encodeEntry} is never re-entered. */
 const scratch = new ByteWriter(16 * 1024);
 
@@ -155,7 +158,7 @@ function decode(bytes: Uint8Array): Entry | string {
     clients?.push(client);
     if (code === NAME_CODE) {
       name = readName(reader, name);
-      names ??= Array.from({ length: count }, () => undefined);
+      names ??= new Array<CommandName | undefined>(count).fill(undefined);
       names[index] = name;
       code = reader.u8();
     }
@@ -170,12 +173,10 @@ function decode(bytes: Uint8Array): Entry | string {
   const origins = (parts & HAS_ORIGINS) === 0 ? NO_ORIGINS : readOrigins(reader, count);
   if (reader.failed()) return "the origins are cut off or malformed";
   if (!reader.finished()) return `${reader.remaining} bytes are left after the end of the entry`;
-  const unnamed =
-    clients === null
-      ? { level, nowMs, wallMs, operations, proposal, origins }
-      : { level, nowMs, wallMs, operations, clients, proposal, origins };
-  const entry = names === null ? unnamed : { ...unnamed, names };
-  return optional === null ? entry : { ...entry, ...optional };
+  const entry: EntryDraft = { level, nowMs, wallMs, operations, proposal, origins };
+  if (clients !== null) entry.clients = clients;
+  if (names !== null) entry.names = names;
+  return optional === null ? entry : Object.assign(entry, optional);
 }
 
 function writeOperations(writer: ByteWriter, { operations, clients, names }: Entry): void {
@@ -210,15 +211,14 @@ function readOptionalFields(
 ): Pick<Entry, "stateBytesMax" | "redlockQuorum" | "stampMs"> | null {
   if (version < LIMIT_VERSION) return null;
   if (version === LIMIT_VERSION) return { stateBytesMax: reader.varint() };
-  const stamp = version === QUORUM_VERSION ? {} : { stampMs: reader.varint() };
+  const fields: Partial<EntryDraft> =
+    version === QUORUM_VERSION ? {} : { stampMs: reader.varint() };
   const redlockQuorum = reader.varint();
   const hasLimit = reader.u8();
   if ((redlockQuorum === 0 && version === QUORUM_VERSION) || hasLimit > 1) reader.fail();
-  return {
-    ...stamp,
-    ...(redlockQuorum === 0 ? {} : { redlockQuorum }),
-    ...(hasLimit === 0 ? {} : { stateBytesMax: reader.varint() }),
-  };
+  if (redlockQuorum !== 0) fields.redlockQuorum = redlockQuorum;
+  if (hasLimit !== 0) fields.stateBytesMax = reader.varint();
+  return fields;
 }
 
 function writeProposal(writer: ByteWriter, { node, boot, number, after }: Proposal): void {

@@ -22,11 +22,11 @@ const HASHED_KEYS_MAX = 64;
 
 /** Encodes results of {@link markOfKey} and {@link markOfSlot}. */
 export function encodeMarks(marks: readonly number[]): KeyMarks {
-  if (marks.length === 1) return encode(marks[0] as number);
+  if (marks.length === 1) return encodeMark(marks[0] as number);
   const kept = marks.length > HASHED_KEYS_MAX ? marks.map((one) => one - (one % HASHES)) : marks;
   return [...new Set(kept)]
     .sort((a, b) => a - b)
-    .map(encode)
+    .map(encodeMark)
     .join("");
 }
 
@@ -71,9 +71,9 @@ export function markOfSlot(slot: KeySlot): number {
   return slot * HASHES + ANY_KEY;
 }
 
-function encode(mark: number): KeyMarks {
+export function encodeMark(mark: number): KeyMarks {
   const slot = Math.floor(mark / HASHES);
-  const hash = mark % HASHES;
+  const hash = mark & (HASHES - 1);
   return String.fromCharCode(
     slot >> 16,
     (slot >> 8) & 0xff,

@@ -11,6 +11,7 @@ import { isMoved } from "../results.ts";
 import { afterDelay } from "./delayed-reply.ts";
 import type { KeyMarks } from "./key-marks.ts";
 import {
+  encodeMark,
   encodeMarks,
   MARK_BYTES,
   markOfKey,
@@ -77,7 +78,8 @@ function writeOnce(keyspace: Keyspace, operation: Operation, name: CommandName, 
   const reply = isOvertaken(known, name, marks) ? errors.OVERTAKEN : host.execute(operation);
   if (isMoved(reply)) return reply;
   const { user, stream, offset, stamp } = name;
-  const [kinds, stored] = [kindsOf(operation), storableReply(reply)];
+  const kinds = kindsOf(operation);
+  const stored = storableReply(reply);
   receipts.add({ user, stream, offset, stamp, kinds, marks, ranMs: nowMs, reply: stored });
   return reply;
 }
@@ -109,6 +111,11 @@ function replyOfCopy(
 }
 
 function marksOf(operation: Operation): KeyMarks {
+  const { kind } = operation;
+  if (kind !== "transaction" && kind !== "guard") {
+    const keys = operationKeys(operation);
+    if (keys.length === 1) return encodeMark(markOfKey(databaseOf(operation), keys[0] as string));
+  }
   const marks: number[] = [];
   collectMarks(operation, marks);
   return encodeMarks(marks);

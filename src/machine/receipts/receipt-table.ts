@@ -81,12 +81,14 @@ export class ReceiptTable {
     const owner = this.#users.get(user);
     const receipts = owner?.streams.get(stream);
     if (owner === undefined || receipts === undefined) return;
+    // In a pipeline, most commands release nothing.
+    if ((receipts[0] as Receipt).offset > releaseThrough) return;
     const start = firstAfter(receipts, releaseAfter);
     const end = firstAfter(receipts, Math.min(releaseThrough, offset - 1));
     if (start >= end) return;
     for (let at = start; at < end; at += 1) this.#remove(owner, receipts[at] as Receipt);
-    receipts.copyWithin(start, end);
-    receipts.length -= end - start;
+    if (end === 1) receipts.shift();
+    else receipts.splice(start, end - start);
     if (receipts.length === 0) this.#removeStream(owner, { user, stream });
   }
 
