@@ -173,7 +173,7 @@ export const COMMANDS: readonly Command[] = [
         "Lists each node with its addresses and whether it is up. For each group, it shows the leader, the ballot, the chosen and applied log indexes, the remaining leader lease, and the lag of each follower. It also shows how many more node failures the cluster tolerates, and the progress of membership changes and of new nodes that are catching up.",
         "If the user may run PAXOS.GROUPS and PAXOS.MOVES and group 0 has a leader, the output also includes each group's state and number of hash slots, and the progress of active moves. The command connects to one node, which queries the others.",
         WHERE,
-        "Exit codes: 0 healthy; 1 a group has no leader, or a node is down or does not reply (the reason is printed); 2 invalid option.",
+        "Exit codes: 0 healthy; 1 a group has no leader, a node is down, degraded or rejected, a disk rejects writes, or the history is not being stored (the reason is printed); 2 invalid option.",
       ],
     },
   },

@@ -235,7 +235,7 @@ export const CLUSTER_OPTIONS = [
     min: 10,
     max: 10_000,
     meaning:
-      "How often a leader sends heartbeats. Choose an interval of a few network round trips.",
+      "How often a leader sends heartbeats. Choose at least the round-trip time between nodes.",
     danger:
       "The interval must be at most a third of election-timeout and of leader-lease, so that two heartbeats may be lost. An interval above 200ms must be the same on all nodes, unless leader-lease is set. Shorter intervals use more CPU, especially with many Paxos groups.",
   },

@@ -41,7 +41,7 @@ export const NETWORK_OPTIONS = [
     default: 6379,
     meaning: "TCP port for Redis clients.",
     zero: "no plaintext port if tls-port is set, and otherwise any free port, which is printed at startup",
-    danger: "Clients must use this port.",
+    danger: "If you change it, update the addresses in clients and agents.",
   },
   {
     name: "bind",
