@@ -1,15 +1,19 @@
 /** Compares connections through agents with direct ones, without faults. */
+import { withTenantAccess, type TenantAccess } from "../../test/agent/node-failures.ts";
 import { withAgent, withAgents } from "../../test/support/agent-process.ts";
-import { textOf } from "../../test/support/moves.ts";
-import { withPaxlockCluster } from "../../test/support/paxlock-cluster.ts";
+import { addManualTenant } from "../../test/support/manual-tenant.ts";
+import { taken, textOf } from "../../test/support/moves.ts";
+import { withPaxlockCluster, type PaxlockCluster } from "../../test/support/paxlock-cluster.ts";
 import { RespClient } from "../../test/support/resp-client.ts";
 import { residentBytes, usageOf } from "../peers/usage.ts";
 import { median } from "../statistics.ts";
-import { runPairs } from "./pairs.ts";
+import { runPairs, withPairs, type PairsCount } from "./pairs.ts";
 import type { AgentRun } from "./results.ts";
 
 const CONNECTIONS = 100;
 const SATURATING_PIPELINE = 200;
+/** V8 still compiles the request path during these rounds. */
+const WARM_UP_ROUNDS = 5;
 const MEGABYTE = 1024 * 1024;
 const MEMORY_MB_MAX = 70;
 
@@ -49,39 +53,61 @@ export async function measureSaturation(run: AgentRun): Promise<void> {
 }
 
 export async function measureCpu(run: AgentRun): Promise<void> {
-  const { directory: parent, rounds, short, record } = run;
-  await withPaxlockCluster({ parent }, async (cluster) => {
-    const pids = cluster.ids.map((id) => cluster.node(id).pid);
-    const leader = await cluster.leader();
-    const follower = (leader % cluster.ids.length) + 1;
-    for (const [role, id] of Object.entries({ leader, follower })) {
-      const nodePort = cluster.clientPort(id);
-      await withAgent({ nodes: [nodePort] }, async (agent) => {
-        const seconds = () => [pids, [agent.pid]].map((of) => usageOf(of, null).processorSeconds);
-        const microsPerPair = (port: number) => async () => {
-          const before = seconds();
-          const load = { ports: [port], connections: CONNECTIONS, pipeline: 1 };
-          const { pairs, failed } = await runPairs({ ...load, forMs: short ? 500 : 3_000 });
-          if (failed > 0) throw new Error(`${failed} pairs have failed`);
-          return seconds().map((after, index) => ((after - (before[index] ?? NaN)) * 1e6) / pairs);
-        };
-        // Round -1 is the warm-up.
-        for (let round = short ? 0 : -1; round < rounds; round += 1) {
-          const [[direct = NaN], [nodes = NaN, own = NaN]] = await inTurn(
-            round,
-            microsPerPair(nodePort),
-            microsPerPair(agent.port),
-          );
-          if (round < 0) continue;
-          record(`nodes' CPU time per pair, direct to the ${role}`, direct, "µs");
-          record(`nodes' CPU time, agent at the ${role} / direct`, nodes / direct, "times", 1);
-          record(`agent's CPU time per pair, at the ${role}`, own, "µs");
-          const megabytes = residentBytes([agent.pid]) / MEGABYTE;
-          record("agent's memory under full load", megabytes, "MB", MEMORY_MB_MAX);
-        }
-      });
-    }
+  const { directory: parent } = run;
+  await withTenantAccess(async (access) => {
+    await withPaxlockCluster({ parent, tls: access.tls }, async (cluster) => {
+      await addManualTenant(cluster);
+      await taken(await cluster.node(1).client(), "TENANT", "SET", "orders", "RATE", 0);
+      await compareCpu(cluster, run, access);
+    });
   });
+  await withPaxlockCluster({ parent }, async (cluster) => compareCpu(cluster, run, null));
+}
+
+async function compareCpu(
+  cluster: PaxlockCluster,
+  { rounds, short, record }: AgentRun,
+  access: TenantAccess | null,
+): Promise<void> {
+  const pids = cluster.ids.map((id) => cluster.node(id).pid);
+  const leader = await cluster.leader();
+  const follower = (leader % cluster.ids.length) + 1;
+  const load = { connections: CONNECTIONS, pipeline: 1, forMs: short ? 500 : 1_500 };
+  for (const [role, id] of Object.entries({ leader, follower })) {
+    const port = cluster.clientPort(id);
+    const place = `at the ${role}, ${access === null ? "without" : "with"} TLS`;
+    const nodes = [access === null ? port : `rediss://127.0.0.1:${port}`];
+    await withAgent({ nodes, args: access?.args ?? [] }, async (agent) => {
+      const seconds = () => [pids, [agent.pid]].map((of) => usageOf(of, null).processorSeconds);
+      const microsPerPair = (run: () => Promise<PairsCount>) => async () => {
+        const before = seconds();
+        const { pairs, failed } = await run();
+        if (failed > 0) throw new Error(`${failed} pairs have failed`);
+        return seconds().map((after, index) => ((after - (before[index] ?? NaN)) * 1e6) / pairs);
+      };
+      await withPairs({ ...load, ports: [port], tls: access?.tls }, async (runDirect) =>
+        withPairs({ ...load, ports: [agent.port] }, async (runAgent) => {
+          for (let round = short ? 0 : -WARM_UP_ROUNDS; round < rounds; round += 1) {
+            const [[direct = NaN], [all = NaN, own = NaN]] = await inTurn(
+              round,
+              microsPerPair(runDirect),
+              microsPerPair(runAgent),
+            );
+            if (round < 0) continue;
+            record(
+              `nodes' CPU time relative to direct clients, ${place}`,
+              all / direct,
+              "times",
+              1,
+            );
+            record("agent's CPU time per pair", own, "µs");
+            const megabytes = residentBytes([agent.pid]) / MEGABYTE;
+            record("agent's memory under full load", megabytes, "MB", MEMORY_MB_MAX);
+          }
+        }),
+      );
+    });
+  }
 }
 
 export async function measureOverhead(run: AgentRun): Promise<void> {

@@ -1,9 +1,10 @@
 /** Measures the work per lock/unlock pair of this checkout and of an earlier commit. */
 import { LAST_RELEASE } from "../../test/upgrade/released-build.ts";
+import { runPairs } from "../agent/pairs.ts";
 import { earlierBuild } from "../earlier-build.ts";
 import { table } from "../report.ts";
 import { median, ratios, type Summary } from "../statistics.ts";
-import type { NodeCost, ProbedOptions } from "./probed-cluster.ts";
+import type { Load, NodeCost, ProbedOptions } from "./probed-cluster.ts";
 import { sum, withProbedCluster } from "./probed-cluster.ts";
 import { runBatches, runWorkers, WORKLOADS, type Workload } from "./workloads.ts";
 
@@ -11,6 +12,9 @@ const WORKERS = [100, 500];
 const ROUND_PAIRS = 20_000;
 /** Enough for V8 to finish optimising the request path. */
 const WARM_UP_PAIRS = 80_000;
+const CONNECTIONS = 100;
+const SPREAD_WARM_UP_MS = 10_000;
+const SPREAD_ROUND_MS = 1_500;
 const SHORT_PAIRS = 500;
 const COUNTED_ROUNDS = 5;
 const COUNTED_BATCHES = 4;
@@ -76,25 +80,39 @@ async function compareWarm(workload: Workload, root: URL, run: CostRun): Promise
   const options = { workload, directory: run.directory, countsCalls: false };
   const load = (workers: number, pairs: number) => (port: number) =>
     runWorkers(port, workload, { workers, pairs: run.short ? SHORT_PAIRS : pairs });
+  const loads = new Map<string, Load>(
+    WORKERS.map((workers) => [`${workers} workers`, load(workers, ROUND_PAIRS)]),
+  );
+  const spread = spreadFor(run.short ? 0 : SPREAD_ROUND_MS);
+  if (workload.commands === "redis") loads.set(`${CONNECTIONS} connections to all nodes`, spread);
   return withProbedCluster(options, async (measureCurrent) =>
     withProbedCluster({ ...options, root }, async (measureEarlier) => {
       await measureCurrent(load(Math.min(...WORKERS), WARM_UP_PAIRS));
       await measureEarlier(load(Math.min(...WORKERS), WARM_UP_PAIRS));
       const rows: CostRow[] = [];
-      for (const workers of WORKERS) {
+      for (const [name, each] of loads) {
         const current: NodeCost[][] = [];
         const earlier: NodeCost[][] = [];
+        if (each === spread && !run.short) {
+          for (const measure of [measureCurrent, measureEarlier])
+            await measure(spreadFor(SPREAD_WARM_UP_MS));
+        }
         while (current.length < run.rounds) {
-          current.push(await measureCurrent(load(workers, ROUND_PAIRS)));
-          earlier.push(await measureEarlier(load(workers, ROUND_PAIRS)));
+          current.push(await measureCurrent(each));
+          earlier.push(await measureEarlier(each));
         }
         for (const metric of ["allocatedBytes", "systemCalls", "cpuMicros"] as const) {
-          rows.push(rowOf(`${workload.name}, ${workers} workers`, metric, current, earlier));
+          rows.push(rowOf(`${workload.name}, ${name}`, metric, current, earlier));
         }
       }
       return rows;
     }),
   );
+}
+
+function spreadFor(forMs: number): Load {
+  return async (_, ports) =>
+    (await runPairs({ ports, connections: CONNECTIONS, pipeline: 1, forMs })).pairs;
 }
 
 export function total(nodes: readonly NodeCost[], metric: Metric): number {

@@ -25,8 +25,8 @@ export interface NodeCost {
   readonly cpuMicros: number;
 }
 
-/** Sends requests to a port, and returns the number of pairs. */
-export type Load = (port: number) => Promise<number>;
+/** Sends requests to the workload's port or to all ports, and returns the number of pairs. */
+export type Load = (port: number, ports: readonly number[]) => Promise<number>;
 
 export interface ProbedOptions {
   readonly workload: Workload;
@@ -75,7 +75,10 @@ async function measure(
     const meters = await Promise.all(
       cluster.ids.map((id) => startMeter(sockets, cluster.node(id).pid, id === leader)),
     );
-    const pairs = await load(cluster.clientPort(target));
+    const pairs = await load(
+      cluster.clientPort(target),
+      cluster.ids.map((id) => cluster.clientPort(id)),
+    );
     if ((await settledGroup())?.ballot === ballot)
       return Promise.all(meters.map((stop) => stop(pairs)));
   }

@@ -3,6 +3,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { present } from "../../src/base/assert.ts";
+import type { TlsFiles } from "../../src/base/tls-settings.ts";
 import type { Fault, ROLES } from "../recipes/node-faults.ts";
 import { withAgent, type AgentProcess } from "../support/agent-process.ts";
 import { FlakyNetwork } from "../support/flaky-proxy.ts";
@@ -34,23 +35,35 @@ const PHASE_MS = 1_200;
 /** A tenth of the tenant's `RATE`. */
 const COUNT_EVERY_MS = 20;
 
-export async function withAgentTestbed<T>(
-  body: (testbed: Testbed) => Promise<T>,
-  parent?: string,
-): Promise<T> {
+export interface TenantAccess {
+  readonly tls: TlsFiles;
+  /** The options with which an agent uses those files and logs in to the manual's tenant. */
+  readonly args: readonly string[];
+}
+
+export async function withTenantAccess<T>(body: (access: TenantAccess) => Promise<T>): Promise<T> {
   return withTemporaryDirectory(async (secrets) => {
     const tls = await (await Authority.create(secrets, "cluster")).sign("node");
     const password = join(secrets, "password");
     writeFileSync(password, TENANT_LOGIN.LOCK_PASSWORD, { mode: 0o600 });
+    const args = [
+      ...["--tls-ca-cert-file", tls.ca, "--tls-cert-file", tls.cert, "--tls-key-file", tls.key],
+      ...["--user", TENANT_LOGIN.LOCK_USER, "--requirepass-file", password],
+    ];
+    return body({ tls, args });
+  });
+}
+
+export async function withAgentTestbed<T>(
+  body: (testbed: Testbed) => Promise<T>,
+  parent?: string,
+): Promise<T> {
+  return withTenantAccess(async ({ tls, args }) => {
     const network = new FlakyNetwork();
     const options = { network, tls, parent, args: ["--groups", "2"] };
     return withPaxlockCluster(options, async (cluster, scratch) => {
       await addManualTenant(cluster);
       const nodes = cluster.ids.map((id) => `rediss://127.0.0.1:${cluster.clientPort(id)}`);
-      const args = [
-        ...["--tls-ca-cert-file", tls.ca, "--tls-cert-file", tls.cert, "--tls-key-file", tls.key],
-        ...["--user", TENANT_LOGIN.LOCK_USER, "--requirepass-file", password],
-      ];
       return withAgent({ nodes, args }, async (agent) =>
         body({ cluster, network, agent, scratch }),
       );
