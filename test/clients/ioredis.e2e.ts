@@ -1,5 +1,5 @@
 /** ioredis 6, unmodified: RESP3 unless asked for RESP2. */
-// runner: smoke
+// runner: same-node
 import { Redis } from "ioredis";
 import manifest from "ioredis/package.json" with { type: "json" };
 import * as assert from "uvu/assert";

@@ -1,4 +1,5 @@
 /** Deadlocks across groups and nodes are detected, confirmed, and resolved with one victim each. */
+// runner: slow
 import * as assert from "uvu/assert";
 import type { GroupId } from "../../src/base/ids.ts";
 import { DEADLOCK_EARLY_CREDIT_MS } from "../../src/base/limits.ts";

@@ -1,4 +1,5 @@
 /** Which data directories accept a corrected `--peers` list. */
+// runner: slow
 import * as assert from "uvu/assert";
 import type { Configuration } from "../../src/config/configuration.ts";
 import { foundingMember, foundingMembers } from "../../src/node/cluster.ts";

@@ -3,6 +3,7 @@
  * Lua. On real state machines the digests must match. On fake hosts with arbitrary replies and errors, the
  * calls must match.
  */
+// runner: slow
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";

@@ -1,4 +1,5 @@
 /** Which attempts block under `--nx-wait yes`, in virtual time. */
+// runner: slow
 import * as assert from "uvu/assert";
 import { NX_WAIT_RECOMMENDED_MS } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";

@@ -1,4 +1,5 @@
 /** Message delivery by the subscription registry, with fake subscribers that record their messages. */
+// runner: slow
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import { PATTERNS_MAX, SUBSCRIPTIONS_BYTES_MAX } from "../../src/base/limits.ts";

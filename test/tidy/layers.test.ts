@@ -2,6 +2,7 @@
  * Checks that the source tree has no forbidden imports. To prove that each rule works, it is also run on a
  * small project with one planted violation and one allowed import.
  */
+// runner: slow
 import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";

@@ -2,6 +2,7 @@
  * Tests the two checks that keep the pure directories pure. The linter must report planted violations in each
  * directory, and the compiler must reject a planted file in the project without Node's types.
  */
+// runner: slow
 import { execFileSync } from "node:child_process";
 import { cpSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

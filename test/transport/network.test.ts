@@ -1,4 +1,5 @@
 /** Links under one-way and two-way partitions, delays and congestion. */
+// runner: slow
 import * as assert from "uvu/assert";
 import type { PeerAddress } from "../../src/base/ports.ts";
 import { FlakyNetwork } from "../support/flaky-proxy.ts";

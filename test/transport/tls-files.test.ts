@@ -1,4 +1,5 @@
 /** Certificate and key files load however they were saved, and each rejection names its cause. */
+// runner: slow
 import { execFileSync } from "node:child_process";
 import { X509Certificate } from "node:crypto";
 import { copyFileSync, readFileSync, writeFileSync } from "node:fs";

@@ -1,4 +1,5 @@
 /** Mutual TLS between nodes, with certificates of the system's openssl. */
+// runner: slow
 import { appendFile, copyFile, readFile, utimes, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import * as assert from "uvu/assert";

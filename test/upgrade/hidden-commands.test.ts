@@ -1,4 +1,5 @@
 /** The golden bytes of hidden commands: this checkout writes them, and reads them with the recorded result. */
+// runner: slow
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
