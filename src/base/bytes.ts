@@ -469,3 +469,12 @@ export function cText(text: string, bytesMax = Infinity): string {
   const zero = text.indexOf("\0");
   return text.slice(0, zero >= 0 ? Math.min(zero, bytesMax) : bytesMax);
 }
+
+export function sameBytes(left: Uint8Array, right: Uint8Array): boolean {
+  if (left === right) return true;
+  if (left.length !== right.length) return false;
+  for (let index = 0; index < left.length; index += 1) {
+    if (left[index] !== right[index]) return false;
+  }
+  return true;
+}

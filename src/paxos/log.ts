@@ -8,6 +8,7 @@
  * Later entries are missing, accepted (▫) or chosen out of order (▪).
  */
 import { assert, present } from "../base/assert.ts";
+import { sameBytes } from "../base/bytes.ts";
 import { ByteQueue } from "../base/byte-queue.ts";
 import type { Ballot, LogIndex } from "../base/ids.ts";
 import { EntryTable } from "./entry-table.ts";
@@ -267,13 +268,4 @@ export class Log {
     known.resends = 0;
     return known;
   }
-}
-
-function sameBytes(left: Uint8Array, right: Uint8Array): boolean {
-  if (left === right) return true;
-  if (left.length !== right.length) return false;
-  for (let index = 0; index < left.length; index += 1) {
-    if (left[index] !== right[index]) return false;
-  }
-  return true;
 }

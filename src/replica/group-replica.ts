@@ -8,6 +8,7 @@
  * `ReplicaLoop` drives it, and orders the disk writes, messages and applies of all groups.
  */
 import { assert, present } from "../base/assert.ts";
+import { sameBytes } from "../base/bytes.ts";
 import type { OutboxView } from "../base/history-sink.ts";
 import type { GroupId, Millis, NodeId, LogIndex, WallMillis } from "../base/ids.ts";
 import { ENTRY_BYTES_MAX } from "../base/limits.ts";
@@ -568,12 +569,4 @@ export class GroupReplica implements ReplicaPort, GroupState {
     const [first] = this.#members;
     return this.#members.length === 1 && first?.id === this.#context.self && first.voter;
   }
-}
-
-function sameBytes(left: Uint8Array, right: Uint8Array): boolean {
-  if (left.length !== right.length) return false;
-  for (let index = 0; index < left.length; index += 1) {
-    if (left[index] !== right[index]) return false;
-  }
-  return true;
 }
