@@ -1,4 +1,5 @@
 /** Delivers the events of a group's applied entries to the node's subscribers, and finds the followers that need them. */
+import { sameBytes } from "../base/bytes.ts";
 import type { NodeId, LogIndex } from "../base/ids.ts";
 import type { PeerContext } from "../group/context.ts";
 import type { KeyWitness } from "../group/key-witness.ts";
@@ -26,8 +27,9 @@ export class EntryEvents {
   readonly #context: PeerContext;
   readonly #forwards: ForwardPort;
   readonly #beforePublish: () => void;
-  /** The last log index that was on disk at startup. Entries up to here may have been announced before the restart. */
-  readonly #replayedThrough: LogIndex;
+  /** The unapplied entries that were on disk at startup. They may have been announced before the restart. */
+  readonly #stored = new Map<LogIndex, Uint8Array | undefined>();
+  #isReplaying = false;
   #witnesses = NO_WITNESSES;
 
   constructor(
@@ -40,7 +42,18 @@ export class EntryEvents {
     this.#context = context;
     this.#forwards = forwards;
     this.#beforePublish = beforePublish;
-    this.#replayedThrough = group.paxos.nextIndex - 1;
+    const { machine, paxos } = group;
+    for (let index = machine.appliedIndex + 1; index < paxos.nextIndex; index += 1)
+      this.#stored.set(index, paxos.acceptedAt(index));
+  }
+
+  /** Call this before every entry. If another leader has replaced a stored entry, the new one must be announced. */
+  chosen(index: LogIndex, value: Uint8Array): void {
+    this.#isReplaying = false;
+    if (this.#stored.size === 0) return;
+    const stored = this.#stored.get(index);
+    this.#isReplaying = stored !== undefined && sameBytes(stored, value);
+    if (!this.#stored.has(index + 1)) this.#stored.clear();
   }
 
   /** Call this before an entry that is not void. `batch` is null unless this node proposed the entry. */
@@ -76,8 +89,8 @@ export class EntryEvents {
   }
 
   #events(): readonly GroupEvent[] {
-    const { events, appliedIndex } = this.#group.machine;
-    if (appliedIndex > this.#replayedThrough) return events;
+    const { events } = this.#group.machine;
+    if (!this.#isReplaying) return events;
     return events.filter(({ kind }) => !ANNOUNCEMENT_KINDS.includes(kind));
   }
 

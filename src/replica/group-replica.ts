@@ -408,6 +408,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
     const { index, value } = decided;
     // Paxos may have reported the entry before a snapshot that includes it was installed.
     if (index <= this.#installedIndex) return;
+    this.#events.chosen(index, value);
     const own = this.#ownFlight(decided);
     const entry = own?.entry ?? this.#decode(value);
     const batch = own?.batch ?? null;

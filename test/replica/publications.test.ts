@@ -100,6 +100,28 @@ suite("replica/publications", (test) => {
     assert.equal(heard(node), ["4"]);
   });
 
+  test("a restarted leader delivers the messages of entries that replace its uncommitted ones", () => {
+    const world = ClusterWorld.ready({ groups: 1 });
+    const former = world.leader(0);
+    world.answered(former.write(0, publish("old")));
+    world.cut(former.id);
+    for (let count = 0; count < 6; count += 1) {
+      former.write(0, publish("never chosen"));
+      world.pass(60);
+    }
+    const stored = former.group(0).paxos.nextIndex - 1;
+    former.kill();
+    world.until("another node leads", () => world.ledByAnother(0, former));
+    world.heal();
+    former.start();
+
+    const leader = world.leader(0);
+    world.answered(leader.write(0, publish("new")));
+    assert.ok(leader.group(0).paxos.chosenIndex <= stored, "the entry replaces a stored one");
+    world.until("the node hears again", () => former.published.length > 0);
+    assert.equal(heard(former), ["new"]);
+  });
+
   test("a follower that the leader skips for proposals does not repeat messages after a kill", () => {
     const world = ClusterWorld.ready({ groups: 1 });
     const leader = world.leader(0);
