@@ -278,9 +278,12 @@ export class Stream implements ConnectionStream {
     if (messages.catchUp(published) || !this.#isResumableSent) this.#carrier.wantsFlush(this);
   }
 
-  /** Closes a subscriber that needs messages which this node has missed. */
+  /** Closes a subscriber that needs messages which this node has missed, with a reason for the agent's log. */
   missed(cursor: MessageCursor): void {
-    if (this.#messages?.includes(cursor) === false) this.#connection?.kill();
+    if (this.#messages?.includes(cursor) !== false) return;
+    this.#connection?.flush();
+    this.#close("refused", errors.MESSAGES_MISSED.text);
+    this.#connection?.kill();
   }
 
   /** Sends changed flags and cursors, unless they will accompany the connection's output. */
