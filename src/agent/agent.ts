@@ -198,7 +198,9 @@ export class Agent {
     if (this.#isStopped) return;
     const nowMs = this.#ports.clock.monotonicMs();
     const isSettled = this.#links.maintain(nowMs, this.#current);
-    this.#judge.tick(nowMs, this.#streamOwner.input.bytes, this.#streamOwner.hasProgressed);
+    let backlogBytes = 0;
+    for (const { keptBytes } of this.#waiting) backlogBytes += keptBytes;
+    this.#judge.tick(nowMs, backlogBytes, this.#streamOwner.hasProgressed);
     this.#streamOwner.hasProgressed = false;
     const hasTrouble = this.#leaveTroubledLinks(nowMs);
     this.#choose(nowMs);

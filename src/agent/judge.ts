@@ -8,7 +8,7 @@ import type { Link, LinkedStream } from "./link.ts";
 
 type AnyLink = Pick<
   Link<LinkedStream>,
-  "status" | "silentMs" | "heardAtMs" | "probedAtMs" | "roundTripMs" | "busyReports"
+  "status" | "silentMs" | "heardAtMs" | "probedAtMs" | "roundTripMs" | "busyUntilMs"
 >;
 
 /** How long a node may be silent, or wait for its leaders, in addition to a few round trips. */
@@ -19,10 +19,7 @@ const PATIENCE_FACTOR_MAX = 8;
 /** The agent's unanswered input that a busy node works through in a millisecond. */
 const BACKLOG_BYTES_PER_MS = 384;
 
-/** The time to log and apply the input of all clients that a node reads between two reports of a burst. */
-const BUSY_REPORT_MS: Millis = 150;
-
-/** The most that these backlogs raise the patience to. Redisson gives up on a request after three seconds. */
+/** The most that backlogs raise the patience to. Redisson gives up on a request after three seconds. */
 const BACKLOG_MS_MAX: Millis = 2_000;
 
 /** Input that arrives this long after the last reply is a result of the delay, not its cause. */
@@ -61,9 +58,10 @@ export class Judge {
     return this.#suspect !== null;
   }
 
-  troubleOf(link: AnyLink, nowMs: Millis, busyReports = link.busyReports): Trouble | null {
+  troubleOf(link: AnyLink, nowMs: Millis, busyUntilMs = link.busyUntilMs): Trouble | null {
     const usualMs = this.#patienceMs(link);
-    const busyMs = usualMs + this.#backlogMs + BUSY_REPORT_MS * busyReports;
+    const idleMs = usualMs + this.#backlogMs;
+    const busyMs = nowMs - busyUntilMs < idleMs ? Infinity : idleMs;
     const patienceMs = Math.max(usualMs, Math.min(busyMs, BACKLOG_MS_MAX));
     if (link.silentMs(nowMs) >= patienceMs) return "silent";
     if (link.status?.state === "unready") return "unready";
@@ -94,8 +92,8 @@ export class Judge {
     if (trouble === "silent")
       return working ?? heard.find((other) => this.responds(other, nowMs)) ?? null;
     // A busy node may be the leader for which the link's node is waiting.
-    const busyReports = others.reduce((sum, other) => sum + other.busyReports, link.busyReports);
-    if (working === undefined || this.troubleOf(link, nowMs, busyReports) === null) {
+    const busyUntilMs = Math.max(...[link, ...others].map((each) => each.busyUntilMs));
+    if (working === undefined || this.troubleOf(link, nowMs, busyUntilMs) === null) {
       this.#behindSinceMs.delete(link);
       return null;
     }

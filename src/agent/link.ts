@@ -22,8 +22,8 @@ const ROUND_TRIP_WEIGHT = 1 / 8;
 /** Twice the interval at which nodes refresh the cursors of subscribers. */
 const YOUNG_MS: Millis = 2_000;
 
-/** A node that answers a probe this long after it has last reported a burst is no longer busy. */
-const BURST_MS: Millis = 1_500;
+/** The time to log and apply the input that a node reads between two reports of a burst, and the longest such backlog. */
+const BURST_MS = { perReport: 200, most: 2_000 };
 
 /** A stream, as its link sees it. */
 export interface LinkedStream {
@@ -50,9 +50,8 @@ export class Link<Stream extends LinkedStream> {
   probedAtMs: Millis;
   /** An estimate that ignores delays, because those of a busy node would make the agent too patient. */
   roundTripMs: Millis = 0;
-  /** How often the node has reported that it is still reading its current burst of input. */
-  busyReports = 0;
-  #busyAtMs: Millis = 0;
+  /** When the node should have worked through the bursts of input that it has reported. */
+  busyUntilMs: Millis = -Infinity;
   #acceptedAtMs: Millis = Infinity;
   #isProbeOpen = true;
   #statusAtMs: Millis = 0;
@@ -188,9 +187,9 @@ export class Link<Stream extends LinkedStream> {
     this.status = status;
     this.#statusAtMs = this.heardAtMs;
     if (!status.isReply && status.state === "ready") {
-      this.busyReports += 1;
-      this.#busyAtMs = this.heardAtMs;
-    } else if (this.probedAtMs - this.#busyAtMs > BURST_MS) this.busyReports = 0;
+      const leftMs = Math.max(0, this.busyUntilMs - this.heardAtMs) + BURST_MS.perReport;
+      this.busyUntilMs = this.heardAtMs + Math.min(leftMs, BURST_MS.most);
+    }
     if (status.isReply && this.#isProbeOpen) {
       this.#isProbeOpen = false;
       // The first sample includes the handshakes of TCP and TLS. Later ones correct it.

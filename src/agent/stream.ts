@@ -83,6 +83,11 @@ export class Stream implements PipeEvents, LinkedStream {
     return this.#answered < this.#input.end;
   }
 
+  /** The size of the input that a move would send again. */
+  get keptBytes(): number {
+    return this.#input.bytes;
+  }
+
   get isResumable(): boolean {
     return this.#isResumable && !this.#hasGivenUp && this.#input.start <= this.#restart;
   }

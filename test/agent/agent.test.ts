@@ -137,6 +137,24 @@ suite("agent: moving", (test) => {
     assert.ok(pauseOf(scene, 2_000) < 400);
   });
 
+  test("short bursts do not add up", () => {
+    const scene = started();
+    for (let second = 0; second < 20; second += 1) {
+      scene.agent.node.reportBusy(1);
+      scene.cluster.pass(1_000);
+    }
+
+    assert.ok(pauseOf(scene, 2_000) < 400);
+  });
+
+  test("blocked commands are no backlog", () => {
+    const scene = started();
+    for (let count = 0; count < 3_000; count += 1) scene.agent.connect("BLPOP");
+    scene.cluster.pass(1_000);
+
+    assert.ok(pauseOf(scene, 2_000) < 400);
+  });
+
   test("a node may wait longer for its leader while another node is busy, but not for ever", () => {
     const { cluster, agent } = started();
     const { node } = agent;

@@ -126,7 +126,8 @@ export class FakeNode {
           offsets.set(frame.handle, frame.restart);
         } else if (frame.kind === "data") {
           const { handle, bytes } = frame;
-          const answered = (offsets.get(handle) ?? 0) + bytes.length;
+          const blocks = textOf(bytes) === "BLPOP";
+          const answered = (offsets.get(handle) ?? 0) + (blocks ? 0 : bytes.length);
           offsets.set(handle, answered);
           send({
             ...{
@@ -138,7 +139,7 @@ export class FakeNode {
               cursor: null,
               bytes,
             },
-            ...{ isResumable: true, isListening: textOf(bytes) === "SUBSCRIBE" },
+            ...{ isResumable: !blocks, isListening: textOf(bytes) === "SUBSCRIBE" },
           });
         }
         return true;
