@@ -64,14 +64,10 @@ export class Agent {
     this.#streamOwner = {
       ports,
       input: { bytes: 0 },
-      hasProgressed: false,
       needsLink: (stream) => this.#needsLink(stream),
       waits: (stream, isWaiting) => {
         if (!isWaiting) this.#waiting.delete(stream);
-        else if (this.#waiting.add(stream).size === 1) {
-          this.#streamOwner.hasProgressed = true;
-          this.#schedule(TICK_MS.busy);
-        }
+        else if (this.#waiting.add(stream).size === 1) this.#schedule(TICK_MS.busy);
       },
       listens: (stream, isListening) => {
         if (isListening) this.#listening.add(stream);
@@ -198,10 +194,7 @@ export class Agent {
     if (this.#isStopped) return;
     const nowMs = this.#ports.clock.monotonicMs();
     const isSettled = this.#links.maintain(nowMs, this.#current);
-    let backlogBytes = 0;
-    for (const { keptBytes } of this.#waiting) backlogBytes += keptBytes;
-    this.#judge.tick(nowMs, backlogBytes, this.#streamOwner.hasProgressed);
-    this.#streamOwner.hasProgressed = false;
+    this.#judge.tick(nowMs);
     const hasTrouble = this.#leaveTroubledLinks(nowMs);
     this.#choose(nowMs);
     this.#considerReturn(nowMs);
@@ -306,7 +299,6 @@ export class Agent {
   #use(link: Link<Stream>): void {
     const { from, reason } = this.#vacancy;
     this.#current = link;
-    this.#streamOwner.hasProgressed = true;
     this.#relay = null;
     this.#isRelaying = false;
     this.#ports.report({ kind: "moved", from, to: link.address, reason });

@@ -1,7 +1,7 @@
 /**
  * Decides when streams should leave a link. An overloaded node looks like a frozen one, so a link is left only for one
- * that does better at the same time. Each false alarm makes the agent more patient, and so does a backlog of commands,
- * which a move would add to the cluster's work a second time.
+ * that does better at the same time. Each false alarm makes the agent more patient, and so does a node's report that it
+ * is busy, because a move would add the unanswered commands to the cluster's work a second time.
  */
 import type { Millis } from "../base/ids.ts";
 import type { Link, LinkedStream } from "./link.ts";
@@ -16,16 +16,10 @@ const PATIENCE_MS: Millis = 200;
 const PATIENCE_ROUND_TRIPS = 4;
 const PATIENCE_FACTOR_MAX = 8;
 
-/** The agent's unanswered input that a busy node works through in a millisecond. */
-const BACKLOG_BYTES_PER_MS = 384;
+/** The patience with a busy node. Redisson gives up on a request after three seconds. */
+const BUSY_PATIENCE_MS: Millis = 2_000;
 
-/** The most that backlogs raise the patience to. Redisson gives up on a request after three seconds. */
-const BACKLOG_MS_MAX: Millis = 2_000;
-
-/** Input that arrives this long after the last reply is a result of the delay, not its cause. */
-const BACKLOG_GROWTH_MS: Millis = 50;
-
-/** A move was a false alarm if its link works again within this time, in addition to that of the backlog. */
+/** A move was a false alarm if its link works again within this time. */
 const FALSE_ALARM_MS: Millis = 1_000;
 
 /** The patience is halved after this long without a false alarm. */
@@ -45,9 +39,6 @@ export const TROUBLE_TEXTS: Readonly<Record<Trouble, string>> = {
 export class Judge {
   #factor = 1;
   #changedAtMs: Millis = 0;
-  #backlogMs: Millis = 0;
-  /** The first tick after the last reply, or after the agent was last idle. */
-  #progressAtMs: Millis = 0;
   /** The link that was last left, until it is known whether that was a false alarm. */
   #suspect: { readonly link: AnyLink; readonly untilMs: Millis } | null = null;
   /** For each link in trouble, the time since which another has been doing better. */
@@ -60,9 +51,8 @@ export class Judge {
 
   troubleOf(link: AnyLink, nowMs: Millis, busyUntilMs = link.busyUntilMs): Trouble | null {
     const usualMs = this.#patienceMs(link);
-    const idleMs = usualMs + this.#backlogMs;
-    const busyMs = nowMs - busyUntilMs < idleMs ? Infinity : idleMs;
-    const patienceMs = Math.max(usualMs, Math.min(busyMs, BACKLOG_MS_MAX));
+    const isBusy = nowMs - busyUntilMs < usualMs;
+    const patienceMs = isBusy ? Math.max(usualMs, BUSY_PATIENCE_MS) : usualMs;
     if (link.silentMs(nowMs) >= patienceMs) return "silent";
     if (link.status?.state === "unready") return "unready";
     return (link.status?.stalledMs ?? 0) >= patienceMs ? "stalled" : null;
@@ -105,15 +95,10 @@ export class Judge {
   left(link: AnyLink, nowMs: Millis): void {
     // The previous move has not helped.
     if (this.#suspect !== null) this.#doublePatience(nowMs);
-    this.#suspect = { link, untilMs: nowMs + FALSE_ALARM_MS + this.#backlogMs };
+    this.#suspect = { link, untilMs: nowMs + FALSE_ALARM_MS };
   }
 
-  /** `hasProgressed` is true if a wait has begun, or a stream has received a reply or a link, since the last tick. */
-  tick(nowMs: Millis, backlogBytes: number, hasProgressed: boolean): void {
-    if (hasProgressed) this.#progressAtMs = nowMs;
-    const backlogMs = Math.min(backlogBytes / BACKLOG_BYTES_PER_MS, BACKLOG_MS_MAX);
-    if (backlogMs < this.#backlogMs || nowMs - this.#progressAtMs <= BACKLOG_GROWTH_MS)
-      this.#backlogMs = backlogMs;
+  tick(nowMs: Millis): void {
     const suspect = this.#suspect;
     if (suspect !== null && nowMs > suspect.untilMs) this.#suspect = null;
     else if (suspect !== null && this.works(suspect.link, nowMs)) {

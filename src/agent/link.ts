@@ -22,8 +22,8 @@ const ROUND_TRIP_WEIGHT = 1 / 8;
 /** Twice the interval at which nodes refresh the cursors of subscribers. */
 const YOUNG_MS: Millis = 2_000;
 
-/** The time to log and apply the input that a node reads between two reports of a burst, and the longest such backlog. */
-const BURST_MS = { perReport: 200, most: 2_000 };
+/** The work that is expected to follow each report of a busy node, and the longest such backlog. */
+const BURST_MS = { perReport: 150, most: 2_000 };
 
 /** A stream, as its link sees it. */
 export interface LinkedStream {

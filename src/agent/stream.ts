@@ -17,8 +17,6 @@ const NOTHING = new Uint8Array(0);
 export interface StreamOwner {
   readonly ports: AgentPorts;
   readonly input: InputTotal;
-  /** A stream sets this when it receives a reply. */
-  hasProgressed: boolean;
   /** The stream is detached, and has commands to send or messages to receive. */
   needsLink(stream: Stream): void;
   /** Called when the stream begins or ceases to wait for replies that another node could give. */
@@ -81,11 +79,6 @@ export class Stream implements PipeEvents, LinkedStream {
 
   get hasRequests(): boolean {
     return this.#answered < this.#input.end;
-  }
-
-  /** The size of the input that a move would send again. */
-  get keptBytes(): number {
-    return this.#input.bytes;
   }
 
   get isResumable(): boolean {
@@ -188,10 +181,7 @@ export class Stream implements PipeEvents, LinkedStream {
       answered > Math.max(this.#sent, this.#answered)
     )
       return this.close("the node answered commands that it had not received");
-    if (answered > this.#answered) {
-      this.progressAtMs = this.#link?.heardAtMs ?? 0;
-      this.#owner.hasProgressed = true;
-    }
+    if (answered > this.#answered) this.progressAtMs = this.#link?.heardAtMs ?? 0;
     this.#answered = answered;
     this.#restart = restart;
     this.#isResumable = frame.isResumable;

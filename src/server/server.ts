@@ -78,6 +78,7 @@ export class Server {
   readonly tracking = new Tracking((id) => this.#connections.get(id));
   readonly monitors = new Monitors((id) => this.#connections.get(id));
   readonly #clock: Clock;
+  readonly #busyMs: () => Millis;
   readonly #scheduler: Scheduler;
   readonly #settings: Settings;
   readonly #connections = new Map<number, Connection>();
@@ -138,6 +139,7 @@ export class Server {
     const encodedBytesMax = Math.min(CLIENTS_REPLY_BYTES_MAX, memoryBytes / HELD_REPLY_PARTS);
     this.#warn = options.warn;
     this.#clock = options.clock;
+    this.#busyMs = options.busyMs ?? (() => 0);
     this.#scheduler = options.scheduler;
     this.#settings = options.settings;
     this.traffic = new TenantTraffic({ ...options, detectPause: () => this.#staleInput.look() });
@@ -169,6 +171,7 @@ export class Server {
       tlsError: (error) => this.tlsError(error),
       needsPassword: () => needsLogin({ authenticated: false }, this.#directory),
       dispatch: (args, connection) => {
+        this.#links?.commandStarts(connection.input.chunkAtMs);
         if (connection.stream !== null) connection.stream.dispatch(args);
         else if (connection.session.commandsProcessed > 0 || !this.#opensLink(args, connection))
           this.#run(args, connection);
@@ -188,10 +191,7 @@ export class Server {
           "bytes buffered for it";
         this.#warn(`${text}; see --output-buffer-limit`, connection.session.address);
       },
-      inputCame: ({ input }) => {
-        this.#staleInput.look();
-        this.#links?.inputCame(input.chunkAtMs);
-      },
+      inputCame: () => this.#staleInput.look(),
       inputEnded: (connection) => {
         this.#evacuation?.clientLeft(connection);
         // A client that has given up may have continued on another node, so its delayed commands must not run.
@@ -323,6 +323,7 @@ export class Server {
       pubsub: this.pubsub,
       counters: this.counters,
       warn: this.#warn,
+      busyMs: this.#busyMs,
       isLeaving: () => this.#stopping || this.#evacuation !== null,
       run: (args, connection) => this.#run(args, connection),
       connect: (socket, address, localAddress) => {

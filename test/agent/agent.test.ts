@@ -97,35 +97,6 @@ suite("agent: moving", (test) => {
     for (let round = 0; round < 3; round += 1) assert.ok(pauseOf(scene, 2_000) < 400);
   });
 
-  test("a backlog earns a node up to two seconds, until it is answered", () => {
-    const scene = started();
-    const { cluster, agent } = scene;
-    const burst = (): unknown =>
-      Array.from({ length: 50 }, () => agent.connect("b".repeat(20_000)));
-    const { length } = agent.moves;
-    burst();
-    pauseOf(scene, 1_500);
-    assert.is(agent.moves.length, length);
-    assert.ok(pauseOf(scene, 2_000) < 400);
-
-    burst();
-    assert.ok(pauseOf(scene, 4_000) < 2_200);
-    cluster.pass(100);
-    assert.is(agent.moves.length, length + 2);
-  });
-
-  test("requests that pile up behind a frozen node do not delay the move", () => {
-    const { cluster, agent, client } = started();
-    const { node } = agent;
-    node.freeze(3_000);
-    for (let ms = 0; ms < 450; ms += 1) {
-      client.send("b".repeat(500));
-      cluster.pass(1);
-    }
-
-    assert.is.not(agent.node, node);
-  });
-
   test("a node that reports a burst gets time to apply it, but only that once", () => {
     const scene = started();
     const { length } = scene.agent.moves;
@@ -137,20 +108,26 @@ suite("agent: moving", (test) => {
     assert.ok(pauseOf(scene, 2_000) < 400);
   });
 
+  test("large unanswered requests do not delay a move", () => {
+    const scene = started();
+    scene.agent.connect("b".repeat(200_000));
+
+    assert.ok(pauseOf(scene, 2_000) < 400);
+  });
+
+  test("a busy node that freezes is left after two seconds", () => {
+    const scene = started();
+    scene.agent.node.reportBusy(100);
+
+    assert.is(Math.floor(pauseOf(scene, 4_000) / 200), 10);
+  });
+
   test("short bursts do not add up", () => {
     const scene = started();
     for (let second = 0; second < 20; second += 1) {
       scene.agent.node.reportBusy(1);
       scene.cluster.pass(1_000);
     }
-
-    assert.ok(pauseOf(scene, 2_000) < 400);
-  });
-
-  test("blocked commands are no backlog", () => {
-    const scene = started();
-    for (let count = 0; count < 3_000; count += 1) scene.agent.connect("BLPOP");
-    scene.cluster.pass(1_000);
 
     assert.ok(pauseOf(scene, 2_000) < 400);
   });

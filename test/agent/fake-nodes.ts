@@ -126,8 +126,7 @@ export class FakeNode {
           offsets.set(frame.handle, frame.restart);
         } else if (frame.kind === "data") {
           const { handle, bytes } = frame;
-          const blocks = textOf(bytes) === "BLPOP";
-          const answered = (offsets.get(handle) ?? 0) + (blocks ? 0 : bytes.length);
+          const answered = (offsets.get(handle) ?? 0) + bytes.length;
           offsets.set(handle, answered);
           send({
             ...{
@@ -139,7 +138,7 @@ export class FakeNode {
               cursor: null,
               bytes,
             },
-            ...{ isResumable: !blocks, isListening: textOf(bytes) === "SUBSCRIBE" },
+            ...{ isResumable: true, isListening: textOf(bytes) === "SUBSCRIBE" },
           });
         }
         return true;

@@ -67,13 +67,13 @@ class TestNode {
     this.events.runUntil(this.events.nowUs + ms * 1000);
   }
 
-  /** From now on, the node's clock advances by `ms` for each pipelined command. */
+  /** From now on, each pipelined command takes `ms`. */
   slowDownCommands(ms: number): void {
     const { clock } = present(this.#cluster.nodes[0], "the cluster has a node");
     const read = clock.monotonicMs.bind(clock);
-    let aheadMs = 0;
-    clock.monotonicMs = () => read() + aheadMs;
-    this.frontEnd.intake.isBacklogged = () => ((aheadMs += ms), false);
+    const { frontEnd } = this;
+    clock.monotonicMs = () => read() + frontEnd.busyMs;
+    frontEnd.intake.isBacklogged = () => ((frontEnd.busyMs += ms), false);
   }
 
   /** Runs commands on a new stream, and returns its link. */
@@ -234,7 +234,7 @@ suite("streams on a simulated node", (test) => {
     assert.is(link.text, ":1\r\n:2\r\n:3\r\n");
   });
 
-  test("a node reports a long burst of input on all links, and nothing otherwise", () => {
+  test("a node reports long work on all links, and nothing otherwise", () => {
     const node = new TestNode();
     const idle = new TestLink(node);
     const reports = (): number =>
@@ -246,6 +246,10 @@ suite("streams on a simulated node", (test) => {
     node.slowDownCommands(30);
     link.send(...Array.from({ length: 6 }, () => link.data("INCR k")));
     assert.is(reports(), 2);
+
+    node.frontEnd.busyMs += 60_000;
+    node.pass(100);
+    assert.is(reports(), 12);
   });
 
   test("a subscriber that comes from a node that was ahead gets only later messages", () => {

@@ -70,9 +70,9 @@ export class Link implements StreamCarrier {
   }
 
   /** Writes a status without waiting for the end of the event loop iteration, which may be long. */
-  sendNow(status: StatusFrame): void {
+  sendNow(status: StatusFrame, times: number): void {
     if (this.#isClosed) return;
-    writeFrame(this.#writer, status);
+    for (let count = 0; count < times; count += 1) writeFrame(this.#writer, status);
     this.#write();
   }
 

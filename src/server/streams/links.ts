@@ -20,8 +20,11 @@ import { Link } from "./link.ts";
 import { MessageLog } from "./message-log.ts";
 import type { StreamSocket } from "./stream-socket.ts";
 
-/** A node that has been reading input for this long reports to its agents. With many links, that is work too. */
+/** A node reports to its agents for each such period of work without a flush. With many links, that is work too. */
 const BUSY_MS = { least: 50, perLink: 0.1 };
+
+/** Further reports would not make an agent more patient. */
+const BUSY_REPORTS_MAX = 10;
 
 /** The part of the server that links use. */
 export interface LinkServer {
@@ -29,6 +32,8 @@ export interface LinkServer {
   readonly counters: Counters;
   /** True while the node moves its clients away. */
   isLeaving(): boolean;
+  /** Returns the total time in which the event loop has not been idle. */
+  busyMs(): Millis;
   run(args: readonly string[], connection: Connection): void;
   /** Opens a connection that counts against `maxclients`, or returns the error for its client. */
   connect(socket: Socket, address: string, localAddress: string): Connection | ErrorReply;
@@ -51,8 +56,9 @@ export class Links {
   readonly #check: LeaderCheck;
   readonly #warning = new WarningThrottle();
   #dirty: Link[] = [];
-  /** When the first input since the last flush or report arrived. */
-  #busySinceMs: Millis | null = null;
+  /** The server's busy time at the last flush or report, and when a command last checked it. */
+  #reportedBusyMs: Millis = 0;
+  #checkedAtMs: Millis = 0;
   /** Null until the first link, so that a node without agents pays nothing. */
   #host: LinkHost | null = null;
 
@@ -79,6 +85,7 @@ export class Links {
 
   open(id: number, socket: Socket): void {
     this.#host ??= this.#createHost();
+    if (this.#links.size === 0) this.#reportedBusyMs = this.#server.busyMs();
     this.#links.set(id, new Link(id, socket, this.#host));
   }
 
@@ -97,18 +104,17 @@ export class Links {
   }
 
   /**
-   * Call this for each input of a client. In a burst, probes wait unread behind that input, and the agents would take
+   * Call this before each command. In a burst, probes wait unread behind the commands, and the agents would take
    * the node for frozen and repeat the burst on the next one.
    */
-  inputCame(nowMs: Millis): void {
-    const busyMs = nowMs - (this.#busySinceMs ??= nowMs);
-    if (busyMs < BUSY_MS.least + BUSY_MS.perLink * this.#links.size) return;
-    this.#busySinceMs = nowMs;
-    for (const link of this.#links.values()) link.sendNow(this.#status("unasked"));
+  commandStarts(nowMs: Millis): void {
+    if (this.#links.size === 0 || nowMs - this.#checkedAtMs < BUSY_MS.least / 10) return;
+    this.#checkedAtMs = nowMs;
+    this.#reportIfBusy(false);
   }
 
   flush(): void {
-    this.#busySinceMs = null;
+    if (this.#links.size > 0) this.#reportIfBusy(true);
     if (this.#dirty.length === 0) return;
     const dirty = this.#dirty;
     this.#dirty = [];
@@ -125,6 +131,17 @@ export class Links {
       if (nowMs - link.heardAtMs > LINK_IDLE_MS) link.close(null);
       for (const stream of link.streams.values()) stream.catchUp(published);
     }
+  }
+
+  #reportIfBusy(isFlush: boolean): void {
+    const busyMs = this.#server.busyMs();
+    const periodMs = BUSY_MS.least + BUSY_MS.perLink * this.#links.size;
+    const periods = Math.floor((busyMs - this.#reportedBusyMs) / periodMs);
+    if (isFlush || periods > 0) this.#reportedBusyMs = busyMs;
+    if (periods <= 0) return;
+    const status = this.#status("unasked");
+    for (const link of this.#links.values())
+      link.sendNow(status, Math.min(periods, BUSY_REPORTS_MAX));
   }
 
   #createHost(): LinkHost {

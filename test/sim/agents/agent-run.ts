@@ -209,10 +209,14 @@ export class AgentRun implements AppWorld {
   #overload(): void {
     const random = this.#random;
     const endMs = this.events.nowMs + this.swarm.ticks;
+    // Otherwise the nodes are descheduled while they wait for input, and do not notice it.
+    const isWork = random.chance(1, 3);
     const stall = (node: SimNode): void => {
       if (this.events.nowMs >= endMs) return;
       const forMs = random.between(20, 450);
       node.process?.pause(forMs * 1000);
+      const frontEnd = this.#frontEnds.get(node.id);
+      if (isWork && frontEnd !== undefined) frontEnd.busyMs += forMs;
       this.events.in((forMs + random.between(20, 300)) * 1000, () => stall(node));
     };
     for (const host of this.#hosts) host.moves = 0;

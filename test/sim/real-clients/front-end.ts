@@ -42,6 +42,8 @@ export class FrontEnd implements NodeFrontEnd {
   readonly #node: SimNode;
   readonly #scheduler: Scheduler;
   readonly #settings: Settings;
+  /** The time that the node has spent working. Simulated code takes none, so a scene adds to it. */
+  busyMs = 0;
   readonly #server: Server;
   readonly #sockets = new Set<SimSocket>();
   #port: ServerPort | null = null;
@@ -58,7 +60,7 @@ export class FrontEnd implements NodeFrontEnd {
     this.#settings = new Settings(loaded.configuration);
     const server = new Server({
       ...{ clock, scheduler: this.#scheduler, settings: this.#settings },
-      ...{ warn: ignore, tickMs: tickMsOf(swarm) },
+      ...{ warn: ignore, tickMs: tickMsOf(swarm), busyMs: () => this.busyMs },
     });
     this.#server = server;
     server.traffic.peers = {
