@@ -82,7 +82,7 @@ export async function serveClients(parts: ServingParts): Promise<void> {
   server.traffic.port = serverPort;
   server.tlsError = (error) => core.routes.tlsError(error);
   server.isUnready = () => core.health.unreadiness !== null;
-  server.intake.isBacklogged = () => core.isBacklogged();
+  server.intake.isBacklogged = core.isBacklogged.bind(core);
   server.intake.backlog.onPersistent = () => {
     log.warn("connections arrive faster than this node accepts them, so new clients may time out");
   };

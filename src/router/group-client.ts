@@ -134,8 +134,8 @@ export class GroupClient implements Group {
 
   write(operation: Operation, sink: ReplySink): void {
     const { context } = sink;
-    const error =
-      this.writeError ?? this.#levelError(operation) ?? this.#nameError(context?.name ?? null);
+    const name = context?.name ?? null;
+    const error = this.writeError ?? this.#levelError(operation) ?? (name && this.#nameError(name));
     if (error !== null) {
       sink.resolve(rejectionOfWrite(context, error));
       return;
@@ -169,8 +169,7 @@ export class GroupClient implements Group {
   }
 
   /** A named write never runs without its name. */
-  #nameError(name: CommandName | null): ErrorReply | null {
-    if (name === null) return null;
+  #nameError(name: CommandName): ErrorReply | null {
     if (!isValidName(name)) return errors.INVALID_NAME;
     const isSupported = this.#context.group(0).summary.level >= FEATURES.receipts;
     return isSupported ? null : errors.levelNotInUse(FEATURES.receipts);

@@ -3,6 +3,7 @@ import type { GroupId } from "../base/ids.ts";
 import type { KeySlot } from "../base/key-slots.ts";
 import { keySlot } from "../base/key-slots.ts";
 import type { Reply } from "../base/reply.ts";
+import { isError } from "../base/reply.ts";
 import { slotsOf } from "../machine/operations/table.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { ReplySink, RequestContext } from "../group/request.ts";
@@ -268,7 +269,8 @@ export class RoutedRequest implements ReplySink {
 
   /** Passes the group's final reply to the caller. */
   finish(reply: Reply): void {
-    this.sink.resolve(this.method === "write" ? resultOfWrite(this.context, reply) : reply);
+    const hasFailed = this.method === "write" && isError(reply);
+    this.sink.resolve(hasFailed ? resultOfWrite(this.context, reply) : reply);
   }
 
   /** Passes a reply of the router itself to the caller. */

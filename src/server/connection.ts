@@ -476,7 +476,10 @@ export class Connection implements ReplyOwner, Subscriber {
       client: this.session.identity,
       finish,
     });
-    if (this.stream !== null) pending.command = this.stream.current;
+    if (this.stream !== null) {
+      pending.command = this.stream.current;
+      pending.name = pending.command.name;
+    }
     pending.started = this.started;
     this.started = null;
     this.#output.queue.push(pending);

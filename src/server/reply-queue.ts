@@ -43,6 +43,7 @@ export class PendingReply implements RoutedSink, ClientContext {
   started: StartedCommand | null = null;
   /** Set if this reply completes a command that has come through an agent. */
   command: StreamCommand | null = null;
+  name: CommandName | null = null;
   readonly #owner: ReplyOwner;
   /** Kept for the slow log, and cleared once the command is done. */
   args: readonly string[];
@@ -88,10 +89,6 @@ export class PendingReply implements RoutedSink, ClientContext {
   /** The object serves as its own request context, which saves an allocation per command. */
   get context(): ClientContext {
     return this;
-  }
-
-  get name(): CommandName | null {
-    return this.command === null ? null : this.command.name;
   }
 
   get trace(): RequestTrace | null {
