@@ -23,7 +23,9 @@ export function startBackup(cluster: SimCluster): () => ClusterCopy | null {
     const snapshots = newestCheckpoints(cluster);
     if (wanted.every((index, at) => (snapshots[at]?.appliedIndex ?? -1) >= index)) {
       const { id: clusterId = "", swarm } = cluster.cluster;
-      return buildCopy({ clusterId, foundingGroups: swarm.groups, snapshots });
+      const copy = buildCopy({ clusterId, foundingGroups: swarm.groups, snapshots });
+      // A group may have been opened since the backup began.
+      if (copy.missingGroups.length === 0) return copy;
     }
     for (const { process, core } of cluster.nodes)
       for (const { id } of core?.replica.groups ?? [])
