@@ -234,6 +234,24 @@ suite("streams on a simulated node", (test) => {
     assert.is(link.text, ":1\r\n:2\r\n:3\r\n");
   });
 
+  test("the requests that piled up in a failover leave a tenant's RATE to the next ones", () => {
+    const node = new TestNode();
+    node.run("TENANT SET shop RATE 20");
+    node.run(`${ADD_ANN} tenant=shop`);
+    const resend = (id: string, count: number, fresh: number): number => {
+      const link = new TestLink(node);
+      const data = link.data(...Array<string>(count + fresh).fill("INCR k"));
+      const resentThrough = (count * data.bytes.length) / (count + fresh);
+      const login = { user: "ann", password: "secret" };
+      link.send({ ...OPEN, id: id.repeat(16), login, resentThrough }, data);
+      return link.text.match(/^:\d+/gm)?.length ?? 0;
+    };
+
+    assert.is(resend("a", 40, 20), 60);
+    // Only five seconds of requests are exempt, so an agent gains little by a false claim.
+    assert.is(resend("b", 500, 0), 60);
+  });
+
   test("a node reports long work on all links, and nothing otherwise", () => {
     const node = new TestNode();
     const idle = new TestLink(node);

@@ -6,6 +6,7 @@
  * heard of each other leave a debt.
  */
 import type { Millis } from "../../base/ids.ts";
+import { AGENT_PATIENCE_MS } from "../../base/limits.ts";
 
 /** How often nodes exchange reports while requests arrive. */
 const EXCHANGE_MS: Millis = 100;
@@ -42,8 +43,13 @@ export interface Peers {
 /** What happens to a request that finds the bucket empty. */
 export type Excess = "refuse" | "delay" | "admit";
 
+/** The requests that pile up in an agent during a failover were sent over this many seconds at most. */
+const RESENT_SECONDS = AGENT_PATIENCE_MS / 1000;
+
 interface Bucket {
   tokens: number;
+  /** The resent requests that took no token. They are repaid from this node's part of the tokens that overflow. */
+  resent: number;
   filledMs: Millis;
   /** Requests per second, including refused requests. */
   demand: number;
@@ -67,7 +73,7 @@ export class TenantRates {
   }
 
   /** Counts a request. Returns 0 if it may start now, and otherwise the time until it may start or be sent again. */
-  request(db: number, limit: number, excess: Excess, nowMs: Millis): Millis {
+  request(db: number, limit: number, excess: Excess, nowMs: Millis, isResent = false): Millis {
     const bucket = this.#buckets.get(db) ?? this.#addBucket(db, limit, nowMs);
     const elapsedMs = Math.max(0, nowMs - bucket.filledMs);
     bucket.filledMs += elapsedMs;
@@ -81,6 +87,11 @@ export class TenantRates {
     const tokens = bucket.tokens + earned - this.#newlyTakenElsewhere(db, bucket, limit, nowMs);
     const peers = bucket.takenElsewhere.length;
     bucket.tokens = Math.max(Math.min(tokens, limit), -limit * Math.max(1, peers));
+    bucket.resent = Math.max(0, bucket.resent - Math.max(0, tokens - limit) / (peers + 1));
+    if (isResent && bucket.resent < RESENT_SECONDS * limit) {
+      bucket.resent += 1;
+      return 0;
+    }
     const isExcess = bucket.tokens < 1;
     if (isExcess && excess === "refuse") return Math.ceil(((1 - bucket.tokens) * 1000) / limit);
     bucket.tokens -= 1;
@@ -118,7 +129,7 @@ export class TenantRates {
 
   #addBucket(db: number, limit: number, nowMs: Millis): Bucket {
     const times = { filledMs: nowMs, readAtMs: -Infinity, delayedUntilMs: nowMs };
-    const bucket = { tokens: limit, demand: 0, taken: 0, takenElsewhere: [], ...times };
+    const bucket = { tokens: limit, resent: 0, demand: 0, taken: 0, takenElsewhere: [], ...times };
     this.#buckets.set(db, bucket);
     return bucket;
   }

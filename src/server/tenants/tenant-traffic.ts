@@ -101,7 +101,7 @@ export class TenantTraffic implements TenantMeter {
       // A resent command may have run, so its client needs the result.
       const isResent = connection.stream?.current.name?.isResent === true;
       const excess = usual === "refuse" && isResent ? "delay" : usual;
-      const waitMs = this.rates.request(db, limit.rate, excess, nowMs);
+      const waitMs = this.rates.request(db, limit.rate, excess, nowMs, isResent);
       if (excess !== "refuse") delayMs = waitMs;
       else if (waitMs > 0) refusal = tenantAboveRate(limit.name, limit.rate, waitMs);
     }
