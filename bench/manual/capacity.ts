@@ -5,7 +5,7 @@ import type { FigureRow, LoadRow } from "../report.ts";
 import { growthTable } from "../scale/growth-results.ts";
 import { peakTable } from "../scale/peak.ts";
 import { scaleTable } from "../scale/scale.ts";
-import { honestInManual, tenantsInManual } from "../tenants/table.ts";
+import { honestInManual, isolationInManual, tenantsInManual } from "../tenants/table.ts";
 import type { Report } from "../results.ts";
 import { pivot, rounded, type Table, type Tables } from "./table.ts";
 
@@ -51,6 +51,7 @@ export const CAPACITY: Tables<Report> = {
   "six-nodes": ({ growth }) => growthTable(growth?.phases ?? []),
   peak: ({ peak }) => peakTable(peak ?? []),
   tenants: ({ tenants }) => tenantsInManual(tenants ?? []),
+  isolation: ({ tenants }) => isolationInManual(tenants ?? []),
   honest: ({ honest }) => honestInManual(honest ?? []),
   moves: ({ moves }) => pivot("load", byCase(moves, /failed requests|^p99.9 |^time/)),
   backup: ({ backup }) =>

@@ -21,6 +21,12 @@ const HEAD = [
   "elections",
 ];
 
+function countsOf(rounds: readonly Round[]): number[] {
+  return (["errors", "lostLocks", "elections"] as const).map((name) =>
+    rounds.reduce((sum, round) => sum + round[name], 0),
+  );
+}
+
 /** The p99 and the CPU time are medians. The longest wait and the counts cover all rounds. */
 function combine({ workload, groups, hasRate, rounds }: TenantRow): {
   cells: string[];
@@ -30,9 +36,7 @@ function combine({ workload, groups, hasRate, rounds }: TenantRow): {
   const median = (value: (round: Round) => number): number => summarize(rounds.map(value)).median;
   const slowdown = median(({ p99Ms, undisturbedMs }) => p99Ms / undisturbedMs);
   const longestMs = Math.max(...rounds.map((round) => round.longestMs));
-  const counts = (["errors", "lostLocks", "elections"] as const).map((name) =>
-    rounds.reduce((sum, round) => sum + round[name], 0),
-  );
+  const counts = countsOf(rounds);
   return {
     cells: [
       groups === 1 ? workload : `${workload}, ${groups} groups`,
@@ -74,6 +78,33 @@ export function honestTable(rows: readonly HonestRow[], isJudged: boolean): stri
 
 export function tenantsInManual(rows: readonly TenantRow[]): Table {
   return { head: HEAD, rows: rows.map((row) => combine(row).cells) };
+}
+
+/** Summarises all workloads for users. */
+export function isolationInManual(rows: readonly TenantRow[]): Table {
+  const head = [
+    "the other tenant",
+    "p99: median; worst",
+    "longest wait: median; worst",
+    ...HEAD.slice(-3),
+  ];
+  const times = (valuesMs: readonly number[]): string => {
+    const { median, max } = summarize(valuesMs);
+    return `${rounded(median)}; ${rounded(max)} ms`;
+  };
+  const lines = [true, false].flatMap((hasRate) => {
+    const rounds = rows.filter((row) => row.hasRate === hasRate).flatMap((row) => row.rounds);
+    if (rounds.length === 0) return [];
+    return [
+      [
+        hasRate ? "has `RATE 500`" : "has no `RATE`",
+        times(rounds.map(({ p99Ms }) => p99Ms)),
+        times(rounds.map(({ longestMs }) => longestMs)),
+        ...countsOf(rounds).map(String),
+      ],
+    ];
+  });
+  return { head, rows: lines };
 }
 
 export function tenantsTable(rows: readonly TenantRow[], isJudged: boolean): string {

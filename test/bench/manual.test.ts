@@ -5,7 +5,7 @@ import { withResults } from "../../bench/manual/page.ts";
 import type { Report } from "../../bench/results.ts";
 import { suite } from "../support/suite.ts";
 
-const PAGE = ["setting", "memory", "tenants"]
+const PAGE = ["setting", "memory", "tenants", "isolation"]
   .map((name) => `<!-- bench: ${name} -->\n<!-- /bench -->\n`)
   .join("Text.\n");
 
@@ -46,6 +46,7 @@ suite("bench/manual", (test) => {
       filled(),
       "| scans, 8 groups | none | 7 | 20 ms/s | 4 ms | 2.0 times | 90 ms | 3 | 0 | 0 |",
     );
+    assert.match(filled(), "| has no `RATE` | 4; 9 ms | 40; 90 ms | 3 | 0 | 0 |");
   });
 
   test("a table without new results keeps its version, and a table of another machine names it", () => {
