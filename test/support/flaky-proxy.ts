@@ -247,7 +247,7 @@ class Tunnel {
   }
 
   reset(): void {
-    for (const socket of this.#sockets) socket.resetAndDestroy();
+    for (const socket of this.#sockets) resetSocket(socket);
   }
 }
 
@@ -297,7 +297,7 @@ class Pipe {
       }
       this.#held.shift();
       if (next.what === "end") this.#sink.end();
-      else if (next.what === "break") this.#sink.resetAndDestroy();
+      else if (next.what === "break") resetSocket(this.#sink);
       else this.#sink.write(next.what);
     }
     // Apply backpressure to the sender, as a real network would.
@@ -312,4 +312,10 @@ class Pipe {
     this.#held.push({ dueMs: rule.freeMs + rule.delayMs, what });
     this.pump();
   }
+}
+
+/** Node cannot reset a socket while its shutdown is pending. It would leak the handle, and the process would never exit. */
+function resetSocket(socket: Socket): void {
+  if (socket.writableEnded && !socket.writableFinished) socket.destroy();
+  else socket.resetAndDestroy();
 }
