@@ -98,7 +98,8 @@ suite(
       };
 
       for (const words of [["KEYS"], ["SSCAN", "set", "0", "MATCH"], ["LOCK.LIST", "MATCH"]]) {
-        assert.is(read(...words, `*[${"b".repeat(1_000)}]`), PATTERN_TOO_SLOW);
+        assert.is(read(...words, `*${"a".repeat(1_000)}b`), PATTERN_TOO_SLOW);
+        assert.equal(read(...words, `*[${"b".repeat(1_000)}]`), read(...words, "*b"));
         assert.match(JSON.stringify(read(...words, "*a")), key);
       }
     });

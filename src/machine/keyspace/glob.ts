@@ -33,6 +33,9 @@ const CLOSING_BRACKET = 93;
 const CARET = 94;
 const MINUS = 45;
 
+/** A match with fewer comparisons never builds a {@link Table}. */
+const TABLE_COMPARISONS = 64;
+
 /** True when `text` as a whole matches `pattern`. Both hold one character per byte. */
 export function matchesGlob(pattern: string, text: string, budget?: MatchBudget): boolean {
   if (pattern === "*") return true;
@@ -71,6 +74,12 @@ export function matchesGlob(pattern: string, text: string, budget?: MatchBudget)
     }
     if (afterStar < 0) return false;
     starEnd += 1;
+    // A table pays once the bytes have been compared about twice each.
+    if (
+      !isMetered &&
+      PATTERN_FREE_COMPARISONS * text.length - free > 2 * starEnd + TABLE_COMPARISONS
+    )
+      return continueWithTable(tableOf(pattern), text.slice(starEnd), { afterStar, free }, budget);
     at = afterStar;
     index = starEnd;
   }
@@ -133,6 +142,78 @@ function matchClass(pattern: string, start: number, code: number): number {
     }
   }
   return found === negated ? NO_MATCH : Math.min(at, pattern.length);
+}
+
+/** A class, an escaped byte, a series of stars or any other byte of a pattern. */
+const TOKEN = /\[\^?(?:\\.|[^\]]-.|[^\]])*\]?|\\.|\*+|./gs;
+
+const ROW = 256;
+const ACCEPTED = 1;
+
+/** A pattern with one row per token, and an empty last row. A cell is 0, {@link ACCEPTED} or {@link STAR}. */
+interface Table {
+  readonly pattern: string;
+  readonly cells: Uint8Array;
+  /** The first cell of each row, by the position of its token in the pattern. */
+  readonly rows: ReadonlyMap<number, number>;
+}
+
+/** A read matches one pattern with many names. */
+let lastTable: Table | undefined;
+let textBytes = new Uint8Array(0);
+
+function tableOf(pattern: string): Table {
+  if (lastTable?.pattern === pattern) return lastTable;
+  const rows = new Map(Array.from(pattern.matchAll(TOKEN), ({ index }, n) => [index, n * ROW]));
+  const cells = new Uint8Array(ROW * (rows.size + 1));
+  for (const [at, row] of rows) {
+    const token = tokenAt(pattern, at);
+    for (let code = 0; code < ROW; code += 1) {
+      if (token === STAR) cells[row + code] = STAR;
+      else if (matchOne(pattern, at, token, code) !== NO_MATCH) cells[row + code] = ACCEPTED;
+    }
+  }
+  lastTable = { pattern, cells, rows };
+  return lastTable;
+}
+
+/**
+ * Continues {@link matchesGlob} after a mismatch, about three times as fast. A read blocks only the leader, so a long one
+ * could cause an election.
+ */
+function continueWithTable(
+  { cells, rows }: Table,
+  text: string,
+  from: { readonly afterStar: number; readonly free: number },
+  budget: MatchBudget,
+): boolean {
+  const { length } = text;
+  if (textBytes.length < length) textBytes = new Uint8Array(length);
+  const bytes = textBytes;
+  for (let index = 0; index < length; index += 1) bytes[index] = text.charCodeAt(index);
+  const lastRow = cells.length - ROW;
+  const allowed = budget.comparisonsLeft;
+  let excess = from.free > 0 ? -from.free : 0;
+  let afterStar = rows.get(from.afterStar) ?? lastRow;
+  let row = afterStar;
+  for (let index = 0, starEnd = 0; index < length;) {
+    const cell = cells[row + (bytes[index] ?? 0)];
+    row += ROW;
+    if (cell === ACCEPTED) index += 1;
+    else if (cell === STAR) {
+      if (row === lastRow) break;
+      afterStar = row;
+      excess += index - starEnd;
+      starEnd = index;
+    } else {
+      excess += index - starEnd + 1;
+      if (excess > allowed) break;
+      row = afterStar;
+      index = starEnd += 1;
+    }
+  }
+  if (excess > 0) budget.comparisonsLeft -= excess;
+  return excess <= allowed && (cells[row] === STAR ? row + ROW : row) === lastRow;
 }
 
 /** Returns a text that every match of the pattern contains. Searching for it is much faster than matching. */
