@@ -147,7 +147,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   {
     code: "QUOTA",
     meaning:
-      "The tenant has reached a configured limit, or has too many subscriptions or waiting HTTP requests on this node.",
+      "The tenant has reached a configured limit, or has too many subscriptions or waiting HTTP requests on this node, or its script is restricted after reaching the step limit.",
     retry: "safe",
     advice: "The message says when to retry. Check TENANT USAGE, and raise limits with TENANT SET.",
   },

@@ -35,7 +35,7 @@ export const newIdSpec: AdminSpec = {
   flags: ["admin", "noscript", "no_multi"],
   group: "paxos",
   summary:
-    "Internal: sent by nodes with --auto-join. Reserves and returns a node ID that the cluster has never used. Choose a unique request-id for each new node: repeating a request returns the same ID",
+    "Reserves and returns a node ID that the cluster has never used, as nodes with --auto-join do. Choose a unique request-id for each new node: repeating a request returns the same ID",
   since: "0.5.0",
   level: FEATURES.newNodeIds,
   complexity: "O(1)",
