@@ -1321,6 +1321,9 @@ export const STOP_PERMIT_MS = 120_000;
  */
 export const AGENT_PATIENCE_MS = 5_000;
 
+/** A tenant's RATE allows a burst of the requests of this time, so only a longer pause needs a further allowance. */
+export const RATE_BURST_MS = 1_000;
+
 /** Unanswered input that an agent keeps for one connection. With more, a node failure closes the connection. */
 export const STREAM_KEPT_BYTES_MAX = 4 * 1024 * 1024;
 

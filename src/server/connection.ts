@@ -10,6 +10,7 @@ import type { Socket } from "node:net";
 import {
   CONNECTION_REPLY_BYTES_MAX,
   HEAP_REPLY_BYTES_MAX,
+  RATE_BURST_MS,
   REPLY_BYTES_MAX,
 } from "../base/limits.ts";
 import type { ErrorReply, PushReply, Reply } from "../base/reply.ts";
@@ -40,6 +41,8 @@ const NO_ARGUMENTS: readonly string[] = [];
 export interface ConnectionHost extends InputHost<Connection>, OutputHost<Connection> {
   readonly slowLog: SlowLog;
   wallSeconds(): number;
+  /** Reports that a command has waited for longer than {@link RATE_BURST_MS} without blocking. */
+  paused(ms: number): void;
   /** True if clients currently need a password. */
   needsPassword(): boolean;
   /** Logs that a client is being disconnected because it does not read its replies. */
@@ -350,7 +353,10 @@ export class Connection implements ReplyOwner, Subscriber {
     if (wasBlocked) this.input.unblock();
     pending.reply = sendable(pending.reply);
     if (pending.silent && isError(pending.reply)) this.#host.counters.errorReplies += 1;
-    this.#logIfSlow(pending.args, pending.startedAtMs);
+    const nowMs = this.#host.nowMs();
+    if (!wasBlocked && nowMs - pending.startedAtMs > RATE_BURST_MS)
+      this.#host.paused(nowMs - pending.startedAtMs);
+    this.#logIfSlow(pending.args, pending.startedAtMs, nowMs);
     pending.args = NO_ARGUMENTS;
     if (pending.isHeavy) this.#heavyAnswered(pending);
     if (pending.silent) {
@@ -510,10 +516,10 @@ export class Connection implements ReplyOwner, Subscriber {
     return mode !== "on" || this.stream?.current.isReplayed === true;
   }
 
-  #logIfSlow(args: readonly string[], startedAtMs: number): void {
+  #logIfSlow(args: readonly string[], startedAtMs: number, nowMs?: number): void {
     const slowLog = this.#host.slowLog;
     if (!slowLog.isOn || args.length === 0) return;
-    const milliseconds = this.#host.nowMs() - startedAtMs;
+    const milliseconds = (nowMs ?? this.#host.nowMs()) - startedAtMs;
     slowLog.onAnswered?.(args[0] ?? "", milliseconds / 1000);
     const microseconds = Math.floor(milliseconds * 1000);
     if (microseconds < slowLog.thresholdMicroseconds) return;

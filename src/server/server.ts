@@ -153,7 +153,9 @@ export class Server {
       this.#settingsChanged();
     });
     const patienceMs = PATIENCE_TICKS * options.tickMs;
+    const paused = (ms: number): void => this.traffic.rates.paused(ms, this.#clock.monotonicMs());
     this.#staleInput = new StaleInput(options, {
+      paused,
       patienceMs,
       // The clients of a single node cannot have moved to another node.
       connections: () =>
@@ -164,6 +166,7 @@ export class Server {
       slowLog: this.slowLog,
       intake: this.intake,
       heavy: { inFlight: 0 },
+      paused,
       patienceMs,
       nowMs: () => this.#clock.monotonicMs(),
       wallSeconds: () => Math.floor(this.#clock.wallMs() / 1000),

@@ -7,6 +7,7 @@
  * input of connections that turn out to be closed (`Connection.hasLeft`).
  */
 import type { Millis } from "../base/ids.ts";
+import { RATE_BURST_MS } from "../base/limits.ts";
 import type { Clock, Scheduler } from "../base/ports.ts";
 
 /** The number of event loop iterations after which an earlier disconnect has certainly been read. */
@@ -24,6 +25,7 @@ export class StaleInput<T extends HeldConnection> {
   readonly #scheduler: Scheduler;
   readonly #patienceMs: Millis;
   readonly #connections: () => Iterable<T>;
+  readonly #paused: (ms: Millis) => void;
   /** The last time at which this process is known to have been running. */
   #ranMs: Millis;
   /** Counts the event loop iterations during which connections were held. */
@@ -40,12 +42,14 @@ export class StaleInput<T extends HeldConnection> {
       /** After a pause of this length, clients may have moved to another node. Call {@link look} at shorter intervals. */
       readonly patienceMs: Millis;
       readonly connections: () => Iterable<T>;
+      readonly paused: (ms: Millis) => void;
     },
   ) {
     this.#clock = ports.clock;
     this.#scheduler = ports.scheduler;
     this.#patienceMs = options.patienceMs;
     this.#connections = options.connections;
+    this.#paused = options.paused;
     this.#ranMs = ports.clock.boottimeMs();
   }
 
@@ -55,6 +59,7 @@ export class StaleInput<T extends HeldConnection> {
     const ranMs = this.#ranMs;
     this.#ranMs = nowMs;
     if (nowMs - ranMs > this.#patienceMs) this.hold();
+    if (nowMs - ranMs > RATE_BURST_MS) this.#paused(nowMs - ranMs);
   }
 
   /** Delays the commands of all connections, because their pending input may be stale. */

@@ -67,6 +67,10 @@ class TestNode {
     this.events.runUntil(this.events.nowUs + ms * 1000);
   }
 
+  freeze(ms: number): void {
+    this.frontEnd.process.pause(ms * 1000);
+  }
+
   /** From now on, each pipelined command takes `ms`. */
   slowDownCommands(ms: number): void {
     const { clock } = present(this.#cluster.nodes[0], "the cluster has a node");
@@ -250,6 +254,24 @@ suite("streams on a simulated node", (test) => {
     assert.is(resend("a", 40, 20), 60);
     // Only five seconds of requests are exempt, so an agent gains little by a false claim.
     assert.is(resend("b", 500, 0), 60);
+  });
+
+  test("the requests that piled up in a frozen node pass, unless their tenant was above its RATE", () => {
+    for (const [before, expected] of [
+      [1, 60],
+      [40, 20],
+    ] as const) {
+      const node = new TestNode();
+      node.run("TENANT SET shop RATE 20");
+      node.run(`${ADD_ANN} tenant=shop`);
+      const link = new TestLink(node);
+      const login = { user: "ann", password: "secret" };
+      link.send({ ...OPEN, login }, link.data(...Array<string>(before).fill("GET k")));
+      node.freeze(3_000);
+      link.send(link.data(...Array<string>(60).fill("INCR k")));
+      node.pass(4_000);
+      assert.is(link.text.match(/^:\d+/gm)?.length, expected);
+    }
   });
 
   test("a node reports long work on all links, and nothing otherwise", () => {

@@ -47,6 +47,7 @@ async function withConnection(body: (stage: Stage) => Promise<void>): Promise<vo
   const socket = await accepted;
   const slowLog = new SlowLog(0, 10);
   const host: ConnectionHost = {
+    paused: () => undefined,
     counters: new Counters(),
     slowLog,
     intake: new Intake({ clock: STOPPED_CLOCK, scheduler: systemScheduler }, 5_000),

@@ -32,6 +32,7 @@ interface Stage {
   /** The messages that the connection has published, in order. */
   readonly published: string[];
   readonly slowLog: SlowLog;
+  readonly pauses: number[];
   needsPassword: boolean;
   /** Whether each reply is newly allocated. */
   fresh: boolean;
@@ -58,6 +59,7 @@ async function withConnection(body: (stage: Stage) => Promise<void>): Promise<vo
   const socket = await accepted;
   const slowLog = new SlowLog(-1, 10);
   const host: ConnectionHost = {
+    paused: (ms) => stage.pauses.push(ms),
     counters: new Counters(),
     slowLog,
     intake: new Intake({ clock: systemClock, scheduler: systemScheduler }, 5_000),
@@ -116,6 +118,7 @@ async function withConnection(body: (stage: Stage) => Promise<void>): Promise<vo
     connection,
     waiting: [],
     published: [],
+    pauses: [],
     slowLog,
     needsPassword: false,
     fresh: false,
@@ -138,6 +141,19 @@ const until = untilWith({ limitMs: 20_000 });
 suite(
   "server/connection",
   (test) => {
+    test("a late reply counts as a pause, unless its command has blocked", async () => {
+      await withConnection(async (stage) => {
+        stage.nowMs = 0;
+        stage.client.write(encodeCommand(["GET", "k"]).repeat(2));
+        await until("two commands", () => stage.waiting.length === 2);
+        for (const pending of [...stage.waiting, stage.connection.block(undefined)]) {
+          stage.nowMs += 900;
+          pending.resolve(null);
+        }
+        assert.equal(stage.pauses, [1_800]);
+      });
+    });
+
     test("requests in flight are bounded by their bytes, and all are served", async () => {
       await withConnection(async ({ client, waiting }) => {
         const count = 60;

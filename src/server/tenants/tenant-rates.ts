@@ -43,13 +43,15 @@ export interface Peers {
 /** What happens to a request that finds the bucket empty. */
 export type Excess = "refuse" | "delay" | "admit";
 
-/** The requests that pile up in an agent during a failover were sent over this many seconds at most. */
-const RESENT_SECONDS = AGENT_PATIENCE_MS / 1000;
+/** The requests that pile up during a failover or another pause were sent over this many seconds at most. */
+const LATE_SECONDS = AGENT_PATIENCE_MS / 1000;
 
 interface Bucket {
   tokens: number;
-  /** The resent requests that took no token. They are repaid from this node's part of the tokens that overflow. */
-  resent: number;
+  /** The late requests that took no token. They are repaid from this node's part of the tokens that overflow. */
+  late: number;
+  /** A tenant that has recently exceeded its RATE gains nothing from a pause. */
+  exceededAtMs: Millis;
   filledMs: Millis;
   /** Requests per second, including refused requests. */
   demand: number;
@@ -67,9 +69,18 @@ export class TenantRates {
   /** Keyed by the tenant's database. */
   readonly #buckets = new Map<number, Bucket>();
   #toldMs = -Infinity;
+  #pause = { seconds: 0, untilMs: -Infinity };
 
   constructor(peers: Peers) {
     this.#peers = peers;
+  }
+
+  /** Reports that the cluster has kept requests waiting. Those that piled up behind them follow within the same time. */
+  paused(ms: Millis, nowMs: Millis): void {
+    const seconds = Math.min(ms / 1000, LATE_SECONDS);
+    const untilMs = nowMs + 1000 * seconds;
+    if (nowMs >= this.#pause.untilMs || seconds >= this.#pause.seconds)
+      this.#pause = { seconds, untilMs };
   }
 
   /** Counts a request. Returns 0 if it may start now, and otherwise the time until it may start or be sent again. */
@@ -87,12 +98,15 @@ export class TenantRates {
     const tokens = bucket.tokens + earned - this.#newlyTakenElsewhere(db, bucket, limit, nowMs);
     const peers = bucket.takenElsewhere.length;
     bucket.tokens = Math.max(Math.min(tokens, limit), -limit * Math.max(1, peers));
-    bucket.resent = Math.max(0, bucket.resent - Math.max(0, tokens - limit) / (peers + 1));
-    if (isResent && bucket.resent < RESENT_SECONDS * limit) {
-      bucket.resent += 1;
+    bucket.late = Math.max(0, bucket.late - Math.max(0, tokens - limit) / (peers + 1));
+    const isOwed = nowMs < this.#pause.untilMs && nowMs - bucket.exceededAtMs > KEPT_MS;
+    const pauseSeconds = isOwed ? this.#pause.seconds : 0;
+    if (bucket.late < (isResent ? LATE_SECONDS : pauseSeconds) * limit) {
+      bucket.late += 1;
       return 0;
     }
     const isExcess = bucket.tokens < 1;
+    if (isExcess) bucket.exceededAtMs = nowMs;
     if (isExcess && excess === "refuse") return Math.ceil(((1 - bucket.tokens) * 1000) / limit);
     bucket.tokens -= 1;
     bucket.taken += 1;
@@ -128,8 +142,13 @@ export class TenantRates {
   }
 
   #addBucket(db: number, limit: number, nowMs: Millis): Bucket {
-    const times = { filledMs: nowMs, readAtMs: -Infinity, delayedUntilMs: nowMs };
-    const bucket = { tokens: limit, resent: 0, demand: 0, taken: 0, takenElsewhere: [], ...times };
+    const times = {
+      filledMs: nowMs,
+      readAtMs: -Infinity,
+      exceededAtMs: -Infinity,
+      delayedUntilMs: nowMs,
+    };
+    const bucket = { tokens: limit, late: 0, demand: 0, taken: 0, takenElsewhere: [], ...times };
     this.#buckets.set(db, bucket);
     return bucket;
   }
