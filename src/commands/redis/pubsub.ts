@@ -225,7 +225,7 @@ export function subscriptionsReply(
 function matching(names: Iterable<string>, db: number, pattern?: string): Reply {
   const all = [...names].filter((name) => ownerOf(name) === db).map(bareName);
   if (pattern === undefined) return all;
-  const budget = { comparisonsLeft: PATTERN_COMPARISONS_MAX };
+  const budget = { comparisonsLeft: PATTERN_COMPARISONS_MAX, isUnmetered: true };
   const found = all.filter((channel) => matchesChannel(pattern, channel, budget));
   return budget.comparisonsLeft < 0 ? PATTERN_TOO_SLOW : found;
 }
