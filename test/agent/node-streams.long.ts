@@ -274,6 +274,23 @@ suite("streams on a simulated node", (test) => {
     }
   });
 
+  test("the requests that piled up behind a wait in the fair queue pass RATE", () => {
+    const node = new TestNode();
+    node.run("TENANT SET shop RATE 40");
+    node.run(`${ADD_ANN} tenant=shop`);
+    const link = new TestLink(node);
+    link.send({ ...OPEN, login: { user: "ann", password: "secret" } });
+    const meter = present(node.frontEnd.coreOptions.tenantMeter, "the node measures its work");
+    const measured = meter.measured.bind(meter);
+    meter.measured = (db, kind, steps, ms) => measured(db, kind, steps, kind === "scan" ? 45 : ms);
+    node.run("SET other 1");
+    // The tenant pauses after each of these long scans.
+    const long = Array<string>(30).fill("KEYS *");
+    link.send(link.data(...long, ...Array<string>(50).fill("INCR k")));
+    node.pass(10_000);
+    assert.match(link.text, /:50\r\n$/);
+  });
+
   test("a node reports long work on all links, and nothing otherwise", () => {
     const node = new TestNode();
     const idle = new TestLink(node);

@@ -70,12 +70,16 @@ class Nodes {
   }
 
   /** Sends a burst of requests to a node. Returns how many were accepted. */
-  request(node: number, limit: number, count: number): number {
+  request(node: number, limit: number, count: number, isResent = false): number {
     let taken = 0;
     for (let sent = 0; sent < count; sent += 1) {
-      if (this.#nodes[node]?.request(DB, limit, "refuse", this.nowMs) === 0) taken += 1;
+      if (this.#nodes[node]?.request(DB, limit, "refuse", this.nowMs, isResent) === 0) taken += 1;
     }
     return taken;
+  }
+
+  paused(node: number, ms: number): void {
+    this.#nodes[node]?.paused(ms, this.nowMs);
   }
 
   #isAwake(node: number): boolean {
@@ -102,6 +106,52 @@ suite("server/tenant-rates", (test) => {
       assertWithin(nodes.run(10_000, limit, rates), 11 * limit);
       assertWithin(nodes.run(10_000, limit, rates), 10 * limit);
     }
+  });
+
+  test("a tenant within its rate loses no request in two pauses", () => {
+    const nodes = new Nodes(3);
+    for (const seconds of [5, 2]) {
+      assertWithin(nodes.run(10_000, 100, [80, 0, 0]), 800);
+      nodes.run(1_000 * seconds, 100, [0, 0, 0]);
+      nodes.paused(0, 1_000 * seconds);
+      assert.is(nodes.request(0, 100, 80 * seconds), 80 * seconds);
+    }
+  });
+
+  test("what the peers admitted while a node was frozen leaves no debt there", () => {
+    let taken = 0;
+    const rates = new TenantRates({
+      ...NO_PEERS,
+      reports: () => [{ text: `${DB}=80:${taken}`, ageMs: 0 }],
+    });
+    rates.request(DB, 100, "refuse", 0);
+    rates.paused(3_000, 3_000);
+    for (let nowMs = 3_000; nowMs < 20_000; nowMs += 100) {
+      assert.is(rates.request(DB, 100, "refuse", nowMs), 0);
+      taken = (80 * nowMs) / 1_000;
+    }
+  });
+
+  test("a gap in a peer's reports does not count as a burst", () => {
+    let report = { text: "", ageMs: 0 };
+    const rates = new TenantRates({ ...NO_PEERS, reports: () => [report] });
+    for (let nowMs = 0; nowMs < 10_000; nowMs += 100) {
+      const sentMs = nowMs < 4_000 ? 0 : nowMs;
+      report = { text: `${DB}=80:${(80 * sentMs) / 1_000}`, ageMs: nowMs - sentMs };
+      assert.is(rates.request(DB, 100, "refuse", nowMs), 0);
+    }
+  });
+
+  test("false resends at idle nodes do not raise the lasting rate", () => {
+    const nodes = new Nodes(3);
+    const round = (): number =>
+      nodes.run(12_000, 100, [100, 0, 0]) +
+      nodes.run(3_000, 100, [0, 0, 0]) +
+      nodes.request(1, 100, 500, true) +
+      nodes.request(2, 100, 500, true);
+    round();
+    const taken = round() + round();
+    assert.ok(taken <= 1.05 * 3_000, `${taken} were taken`);
   });
 
   test("the admitted rate stays near the limit despite paused nodes and slow links", () => {

@@ -6,16 +6,13 @@
  * heard of each other leave a debt.
  */
 import type { Millis } from "../../base/ids.ts";
-import { AGENT_PATIENCE_MS } from "../../base/limits.ts";
+import { AGENT_PATIENCE_MS, RATE_BURST_MS } from "../../base/limits.ts";
 
 /** How often nodes exchange reports while requests arrive. */
 const EXCHANGE_MS: Millis = 100;
 
 /** The approximate period over which demand is averaged. */
 const AVERAGED_MS: Millis = 250;
-
-/** A lower demand counts as zero. */
-const DEMAND_MIN = 0.05;
 
 /** A node discards a tenant's bucket after this long without requests. */
 const KEPT_MS: Millis = 10_000;
@@ -69,7 +66,7 @@ export class TenantRates {
   /** Keyed by the tenant's database. */
   readonly #buckets = new Map<number, Bucket>();
   #toldMs = -Infinity;
-  #pause = { seconds: 0, untilMs: -Infinity };
+  #lateUntilMs = -Infinity;
 
   constructor(peers: Peers) {
     this.#peers = peers;
@@ -77,10 +74,7 @@ export class TenantRates {
 
   /** Reports that the cluster has kept requests waiting. Those that piled up behind them follow within the same time. */
   paused(ms: Millis, nowMs: Millis): void {
-    const seconds = Math.min(ms / 1000, LATE_SECONDS);
-    const untilMs = nowMs + 1000 * seconds;
-    if (nowMs >= this.#pause.untilMs || seconds >= this.#pause.seconds)
-      this.#pause = { seconds, untilMs };
+    this.#lateUntilMs = Math.max(this.#lateUntilMs, nowMs + Math.min(ms, AGENT_PATIENCE_MS));
   }
 
   /** Counts a request. Returns 0 if it may start now, and otherwise the time until it may start or be sent again. */
@@ -99,9 +93,11 @@ export class TenantRates {
     const peers = bucket.takenElsewhere.length;
     bucket.tokens = Math.max(Math.min(tokens, limit), -limit * Math.max(1, peers));
     bucket.late = Math.max(0, bucket.late - Math.max(0, tokens - limit) / (peers + 1));
-    const isOwed = nowMs < this.#pause.untilMs && nowMs - bucket.exceededAtMs > KEPT_MS;
-    const pauseSeconds = isOwed ? this.#pause.seconds : 0;
-    if (bucket.late < (isResent ? LATE_SECONDS : pauseSeconds) * limit) {
+    const isOwed = nowMs < this.#lateUntilMs && nowMs - bucket.exceededAtMs > KEPT_MS;
+    // The peers' counts for the time of a freeze can arrive after the tokens of that time have overflowed.
+    if (isOwed) bucket.tokens = Math.max(0, bucket.tokens);
+    const isLate = isResent || (isOwed && bucket.tokens < limit / 2);
+    if (isLate && bucket.late < LATE_SECONDS * limit) {
       bucket.late += 1;
       return 0;
     }
@@ -135,8 +131,9 @@ export class TenantRates {
     const words: string[] = [];
     for (const [db, bucket] of this.#buckets) {
       const demand = demandAt(bucket, nowMs);
-      if (demand >= DEMAND_MIN) words.push(`${db}=${demand.toFixed(1)}:${bucket.taken}`);
-      else if (nowMs - bucket.filledMs > KEPT_MS) this.#buckets.delete(db);
+      if (nowMs - bucket.filledMs <= KEPT_MS)
+        words.push(`${db}=${demand.toFixed(1)}:${bucket.taken}`);
+      else if (bucket.late === 0) this.#buckets.delete(db);
     }
     return words;
   }
@@ -158,7 +155,9 @@ export class TenantRates {
     bucket.readAtMs = nowMs;
     let sum = 0;
     let estimated = 0;
-    bucket.takenElsewhere = this.#peers.reports().map(({ text }, peer) => {
+    bucket.takenElsewhere = this.#peers.reports().map(({ text, ageMs }, peer) => {
+      // The count for a long gap in the reports would look like one burst.
+      if (ageMs > RATE_BURST_MS + EXCHANGE_MS) return undefined;
       const before = bucket.takenElsewhere[peer];
       const [demand = 0, taken] = reported(text, db);
       if (taken === undefined) return before;

@@ -1,5 +1,6 @@
 /** Passes the commands of this node's clients through their tenant's RATE and the fair queue, and runs their deliveries. */
 import type { Millis } from "../../base/ids.ts";
+import { RATE_BURST_MS } from "../../base/limits.ts";
 import type { Clock, Scheduler } from "../../base/ports.ts";
 import type { ErrorReply } from "../../base/reply.ts";
 import { tenantAboveRate } from "../../commands/error-replies.ts";
@@ -212,6 +213,9 @@ export class TenantTraffic implements TenantMeter {
         start: (started) => {
           backlog.receivedBytes = session.inputBytes;
           connection.started = started;
+          const waitedMs = clock.monotonicMs() - sinceMs;
+          if (delayMs === 0 && waitedMs > RATE_BURST_MS)
+            this.rates.paused(waitedMs, sinceMs + waitedMs);
           input.release();
         },
       });
