@@ -50,11 +50,6 @@ export const PREVIOUS_LEVEL_RELEASE = present(
   "a release has a lower feature level",
 );
 
-/** CI upgrades from the last two feature levels, so that one upgrade skips a level. */
-export const RECENT_RELEASES = UPGRADED_RELEASES.filter(
-  ({ featureLevel }) => featureLevel < FEATURE_LEVEL,
-).slice(-2);
-
 /** Why a commit cannot be built here, such as in a shallow clone; null if it can. */
 export function unavailable(commit: string): string | null {
   if (commitId(ROOT, commit) !== null) return null;
