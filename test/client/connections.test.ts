@@ -86,6 +86,21 @@ suite("client/connections", (test) => {
     assert.ok(remainingMs > 0 && remainingMs <= 60_000, `${remainingMs} ms are left`);
   });
 
+  test("renewals carry increasing numbers, so that the server ignores a late one", async () => {
+    const numbers: number[] = [];
+    const { client } = scriptedClient(async (args) => {
+      if (args[0] === "LOCK.INFO") return replyError("NOPERM no");
+      if (args[0] === "LOCK.RELEASE") return 1;
+      numbers.push(Number(args[args.indexOf("SEQ") + 2]));
+      return args[0] === "LOCK.ACQUIRE" ? ["7", 60_000, 1] : ["7", 60_000];
+    });
+    const lock = await client.acquire("job", { ttlMs: 60_000 });
+    await lock.renew();
+    await lock.renew();
+    await client.close();
+    assert.equal(numbers, [1, 2, 3]);
+  });
+
   test("a late 0 from the first attempt of a release reports the loss", async () => {
     const { client, lock, replyLate } = await withSlowCommand("LOCK.RELEASE");
     const [wasHeld] = await Promise.all([lock.release(), replyLate(0)]);

@@ -91,7 +91,7 @@ export const MUTANTS: readonly Mutant[] = [
       "  const record = keyspace.locks.sequences.find({ db, key, owner, id: sequence.id });\n" +
       '  if (mode === "shared" && !reentrant && record?.token && record.number > sequence.number)\n' +
       "    return acquire(keyspace, { ...operation, sequence: undefined, token: undefined });\n",
-    known: "mutant-127",
+    known: "mutant-19",
     runs: 400,
     flags: CLIENTS,
   },
@@ -101,6 +101,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "if (isInUse) this.#closing.add(connection);",
     replace: "",
     flags: CLIENTS,
+    known: "mutant-3",
   },
   {
     title: "nodes keep the first Sentinel master of a leader",
@@ -116,16 +117,14 @@ export const MUTANTS: readonly Mutant[] = [
     file: "client/renewal.ts",
     find: "acquisition.command([key], args);",
     replace: "args;",
-    known: "mutant-52",
-    runs: 400,
-    flags: CLIENTS,
+    scenario: { file: "client/connections.test.ts", title: "renewals carry increasing numbers" },
   },
   {
     title: "the client completes an upgrade after a break",
     file: "client/mode-changes.ts",
     find: "        await verify();\n        startLease();",
     replace: "        startLease();",
-    known: "mutant-51",
+    known: "mutant-3",
     runs: 400,
     flags: CLIENTS,
   },
@@ -134,7 +133,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "client/owner-ledger.ts",
     find: "while (ids.some((id) => this.#cleanups.has(id))) {",
     replace: "while (false) {",
-    known: "mutant-94",
+    known: "mutant-164",
     runs: 400,
     flags: CLIENTS,
   },
@@ -151,7 +150,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "client/session-keeper.ts",
     find: '    if (replies.includes(0)) this.#lose("not-holder");\n',
     replace: "",
-    known: "mutant-31",
+    known: "mutant-11",
     runs: 400,
     flags: CLIENTS,
   },
@@ -187,7 +186,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "client/attempts.ts",
     find: "      this.#connections.retire(connection);\n",
     replace: "",
-    known: "mutant-16",
+    known: "mutant-12",
     runs: 400,
     flags: CLIENTS,
   },
@@ -443,7 +442,8 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/running-script.ts",
     find: "if (isLimitError(reply)) this.limitError ??= reply;",
     replace: "if (isLimitError(reply)) this.limitError ??= null;",
-    flags: ["--tenant", "--short"],
+    // The simulated tenant meets only LEASE, which is checked when the script ends.
+    scenario: { file: "commands/limit-rollback.test.ts", title: "every limit rolls a script back" },
   },
   {
     title: "a restart forgets what tenants owe",
@@ -472,7 +472,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "    if (!isReachable(keyspace, waiter)) continue;\n",
     replace: "",
     flags: ELEMENTS,
-    known: "mutant-3",
+    known: "mutant-13",
   },
   {
     title: "an answer leaves before its record is on disk",
@@ -547,7 +547,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "if (known === undefined) {",
     runs: 400,
     flags: ["--faults=network,crash", "--nodes=3", "--groups=4"],
-    known: "mutant-33",
+    known: "mutant-1",
   },
   {
     title: "a new leader fills open log indexes with no-ops",
@@ -570,7 +570,7 @@ export const MUTANTS: readonly Mutant[] = [
       "this.#state.leadership.acknowledged(from, { ...message, sentMs: this.#nowMs }, this.#nowMs);",
     runs: 400,
     flags: ["--faults=network,pause,clock"],
-    known: "mutant-47",
+    known: "mutant-20",
   },
   {
     title: "an acceptor promises to others while it is bound to a lease",
@@ -626,7 +626,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "if (proposal === null || proposal.after >= 0) return false;",
     runs: 200,
     flags: ["--faults=network,pause", "--nodes=3", "--groups=4"],
-    known: "mutant-70",
+    known: "mutant-20",
   },
   {
     title: "group time follows the wall clock",
@@ -735,7 +735,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "replica/group-checkpoints.ts",
     find: "cutThrough: this.#storedWindow.advance(stored),",
     replace: "cutThrough: this.#group.paxos.nextIndex - 1,",
-    known: "mutant-2",
+    known: "mutant-13",
   },
   {
     title: "a change of membership is in force when it is proposed",
@@ -753,7 +753,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "if (bytes.length > 0) {",
     runs: 400,
     flags: ["--faults=network,pause,crash"],
-    known: "a-18",
+    known: "a-2",
   },
   {
     title: "a leader that hands over keeps its lease",
@@ -763,7 +763,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: '    this.#outbox.send(to, { kind: "handover", ballot: leadership.ballot }, 0);',
     runs: 400,
     flags: ["--faults=handover,network,pause"],
-    known: "d-13",
+    known: "d-3",
   },
   {
     title: "clocks that drift are not allowed for",
@@ -1040,7 +1040,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "? local : feed.delivered;",
     replace: "? local : this.summary;",
     flags: [...REMOTE, "--faults=none"],
-    known: "mutant-22",
+    known: "mutant-15",
   },
   {
     title: "the sessions of a node that starts anew live on",
@@ -1186,7 +1186,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "if (last?.number === number && last.isTaken) return TAKEN;",
     runs: 1_000,
     flags: [...MOVES, "--faults=network,pause", "--element-clients=0"],
-    known: "mutant-188",
+    known: "mutant-66",
   },
   {
     title: "a packet is taken twice",
@@ -1217,7 +1217,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "this.sessions.findMoved(group);",
     replace: "",
     flags: [...MOVES, "--faults=none", "--lock-clients=6"],
-    known: "mutant-15",
+    known: "mutant-19",
   },
   {
     title: "a flush spares a packet on its way",
@@ -1234,7 +1234,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "if (checkpoints.durableIndex < pending.index) {",
     replace: "if (checkpoints.durableIndex < 0) {",
     flags: [...MOVES, "--faults=crash"],
-    known: "found-37",
+    known: "mutant-57",
   },
   {
     title: "a command overtakes one of its pipeline that waits for its slot",
@@ -1294,8 +1294,10 @@ export const MUTANTS: readonly Mutant[] = [
       return;
     }
 `,
-    flags: [...PLACED, "--faults=none"],
-    known: "mutant-15",
+    scenario: {
+      file: "cluster/placement/hosting.test.ts",
+      title: "has no replica until it has a snapshot",
+    },
   },
   {
     title: "a replica is deleted as soon as the map no longer lists its node",
@@ -1376,7 +1378,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/moves/move-steps.ts",
     find: "  if (ownership.facts.seal?.closed.includes(to) === true) return null;\n",
     replace: "",
-    known: "mutant-7",
+    known: "mutant-4",
     flags: ["--split", "--short", "--faults=none", "--lock-clients=0"],
   },
   {
@@ -1464,7 +1466,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/abandon/steps.ts",
     find: "    holds: [{ slots: load.slots, untilMs: nowMs + load.holdMs }],\n",
     replace: "",
-    known: "mutant-4",
+    known: "mutant-13",
     flags: ABANDON,
   },
   {
@@ -1496,6 +1498,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "before === undefined ? this.#stateError(hosts, target) : null;",
     replace: "null;",
     flags: ABANDON,
+    known: "mutant-9",
   },
   {
     title: "one wrong clock sets the token floor of an abandoned group",
@@ -1568,7 +1571,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "backup/restore-plan.ts",
     find: "holdMs < leaseMs && !order.forceFreeze",
     replace: "false",
-    known: "mutant-8",
+    known: "mutant-10",
     flags: RESTORE,
   },
   {
@@ -1594,6 +1597,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "return leadership.mayBeInTransit(peer, page.after.round);",
     replace: "return false;",
     flags: ["--lasting=catch-up"],
+    known: "mutant-10",
   },
   {
     title: "a node stays ready while its requests time out",
@@ -1608,6 +1612,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "factor * this.#election.timeoutTicks + 2 * this.#diskTicks",
     replace: "this.#election.timeoutTicks",
     flags: ["--lasting=election"],
+    known: "mutant-6",
   },
   {
     title: "leadership returns to a node that keeps losing its network",
@@ -1629,6 +1634,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "backOff(1, this.#ballots, FACTOR_MAX)",
     replace: "1",
     flags: ["--lasting=burst"],
+    known: "mutant-10",
   },
   {
     title: "a snapshot fills a slow link",
@@ -1713,6 +1719,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "keyspace.receipts.horizons.restored();",
     replace: "",
     flags: RESENDS,
+    known: "mutant-3",
   },
   {
     title: "the slots of an abandoned group get no horizon [S1]",
@@ -1720,6 +1727,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "if (level >= FEATURES.receipts) {",
     replace: "if (false) {",
     flags: [...ABANDON, "--resends"],
+    known: "mutant-11",
   },
   {
     title: "a release also drops the receipts of resent commands [S2]",
@@ -1734,6 +1742,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "return mayHaveFailed(reply) ? rejectionOfWrite(context, reply) : reply;",
     replace: "return reply;",
     flags: RESENDS,
+    known: "mutant-3",
   },
   {
     title: "a write runs after a later write of its stream [S4]",
@@ -1778,6 +1787,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "of frames ?? [])",
     replace: "of [])",
     flags: AGENTS,
+    known: "mutant-3",
   },
   {
     title: "a resumed subscriber gets messages again from a node that lags [S5]",
@@ -1813,6 +1823,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "restoreVersions(session, restoring.state);",
     replace: "",
     flags: AGENTS,
+    known: "mutant-3",
   },
   {
     title: "a node runs a resent wait again [S8]",
@@ -1826,7 +1837,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "agent/stream.ts",
     find: "this.#isResumable = frame.isResumable;",
     replace: "",
-    known: "mutant-26",
+    known: "mutant-47",
     runs: 200,
     flags: AGENTS,
   },

@@ -105,6 +105,20 @@ suite("cluster/hosting", (test) => {
     assertIntact(world, [1, 2, 3]);
   });
 
+  test("[G2] a new member has no replica until it has a snapshot", () => {
+    const world = smallWorld();
+    const node = world.join(5);
+    assert.is(world.answered(world.node(1).admin("paxos.addnode", "5", "host:5")), OK);
+    settle(world);
+    let fetches = 0;
+    node.core.replica.fetchSnapshot = () => void (fetches += 1);
+    moveTo(world, [1, 2, 5]);
+    world.pass(3_000);
+
+    assert.ok(fetches > 0);
+    assert.is(node.core.replica.find(1), undefined);
+  });
+
   test("[G2] a node that is added back keeps its promise, and sends a stale candidate to fetch a snapshot", () => {
     const world = smallWorld();
     const node = world.node(4);
