@@ -1,4 +1,5 @@
 /** Mistakes around a restore that only real data directories can show. */
+// runner: release
 import { join } from "node:path";
 import * as assert from "uvu/assert";
 import { readDirectories } from "../../src/cli/backup/read-directories.ts";

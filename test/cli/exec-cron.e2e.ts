@@ -1,4 +1,5 @@
 /** `paxlock exec` as a cron job on a real node: minimum hold, maximum hold, and the job's identity in the history. */
+// runner: release
 import { existsSync, readFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { join } from "node:path";

@@ -1,4 +1,5 @@
 /** `paxlock import` with wrong patterns, lost connections, a node without a majority, and Redis modules. */
+// runner: release
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { writeFile } from "node:fs/promises";

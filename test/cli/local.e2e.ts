@@ -1,4 +1,5 @@
 /** Runs `paxlock local` with real processes: three nodes are started, displayed and stopped together. */
+// runner: release
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";

@@ -1,4 +1,5 @@
 /** Runs `paxlock locks`, `info` and `break` against real nodes: output, prompts and exit codes. */
+// runner: release
 // runner: slow
 import { once } from "node:events";
 import { connect, createServer } from "node:net";

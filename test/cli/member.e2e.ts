@@ -1,4 +1,5 @@
 /** `paxlock member` and address changes, with real processes. `docs/operations.md` covers the plain procedures. */
+// runner: release
 import { cpSync } from "node:fs";
 import { basename, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";

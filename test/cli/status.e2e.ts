@@ -1,4 +1,5 @@
 /** `paxlock status` against real nodes: what it prints, and the exit code that goes with it. */
+// runner: release
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";

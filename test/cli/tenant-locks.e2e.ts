@@ -1,4 +1,5 @@
 /** An administrator finds, inspects and breaks the locks of tenants, within the limits of the user's permissions. */
+// runner: release
 import { inspect } from "node:util";
 import * as assert from "uvu/assert";
 import { runPaxlock, withPaxlock } from "../support/paxlock-process.ts";

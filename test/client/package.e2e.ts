@@ -2,6 +2,7 @@
  * Tests the built `paxlock/client` package: import by name, types under strict compiler settings, and password
  * authentication.
  */
+// runner: release
 import { execFileSync } from "node:child_process";
 import { copyFileSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

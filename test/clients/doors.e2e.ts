@@ -1,4 +1,5 @@
 /** Tests Redlock, Sentinel and Redis Cluster clients on their dedicated ports. */
+// runner: release
 import { setTimeout as sleep } from "node:timers/promises";
 import { Cluster, Redis } from "ioredis";
 import { createCluster, createSentinel } from "redis";

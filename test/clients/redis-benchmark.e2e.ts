@@ -1,4 +1,5 @@
 /** redis-benchmark, as Debian ships it, runs without errors or warnings. */
+// runner: release
 import * as assert from "uvu/assert";
 import { withPaxlock, type Paxlock } from "../support/paxlock-process.ts";
 import { suite } from "../support/suite.ts";

@@ -1,4 +1,5 @@
 /** The client of a write reaches the log and the inspection commands, whichever node it connects to. */
+// runner: release
 import * as assert from "uvu/assert";
 import { Client } from "../../src/client/client.ts";
 import { fieldsOf } from "../support/moves.ts";

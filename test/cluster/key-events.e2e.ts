@@ -1,4 +1,5 @@
 /** Keyspace notifications on three nodes: every subscriber, on any node, is notified exactly once. */
+// runner: release
 import * as assert from "uvu/assert";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { suite } from "../support/suite.ts";

@@ -1,4 +1,5 @@
 /** A new cluster serves lock clients before its last node has started. */
+// runner: release
 import * as assert from "uvu/assert";
 import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
 import { withUnstartedCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";

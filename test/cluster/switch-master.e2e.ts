@@ -1,4 +1,5 @@
 /** The Sentinel ports publish `+switch-master`, which tells subscribers the new address when the master stops. */
+// runner: release
 import * as assert from "uvu/assert";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { RespClient } from "../support/resp-client.ts";

@@ -1,4 +1,5 @@
 /** Two tenants on three nodes: key isolation, and a tenant that sends ten times its rate limit. */
+// runner: release
 // runner: timed (measures rates and latency)
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";

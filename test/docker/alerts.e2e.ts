@@ -1,4 +1,5 @@
 /** Tests the alert rules with synthetic metrics, for states that take real nodes minutes to reach. */
+// runner: release
 import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

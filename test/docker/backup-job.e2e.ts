@@ -1,4 +1,5 @@
 /** The script of the backup CronJob, on a volume of 1 MB. */
+// runner: release
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import * as assert from "uvu/assert";

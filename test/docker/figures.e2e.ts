@@ -2,6 +2,7 @@
  * Every query of the Grafana dashboard and the alert rules must match a live node's metric names, labels and
  * label values.
  */
+// runner: release
 import { readFile } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parser } from "@prometheus-io/lezer-promql";

@@ -1,4 +1,5 @@
 /** The MongoDB sink, against a real server. */
+// runner: release
 import * as assert from "uvu/assert";
 import { MongoSink } from "../../src/history/mongo.ts";
 import { storedText } from "../../src/history/stored-text.ts";

@@ -1,4 +1,5 @@
 /** Generates a client from `/openapi.json` with oazapfts, type-checks a program that uses it, and runs the program. */
+// runner: release
 import { spawnSync } from "node:child_process";
 import { symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

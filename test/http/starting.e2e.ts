@@ -1,4 +1,5 @@
 /** The HTTP port of a node that cannot serve a request: it is starting, or a split has moved the client's data away. */
+// runner: release
 import { once } from "node:events";
 import { connect } from "node:net";
 import * as assert from "uvu/assert";

@@ -1,4 +1,5 @@
 /** Traces of real nodes, as an OpenTelemetry collector receives them. */
+// runner: release
 import { createServer, type IncomingHttpHeaders, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";

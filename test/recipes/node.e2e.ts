@@ -1,4 +1,5 @@
 /** Runs the Node.js recipes of `docs/without-an-agent.md` while their node fails. */
+// runner: release
 // runner: timed-light (holders must renew their leases in time)
 import * as assert from "uvu/assert";
 import { overlapping } from "../languages/overlap.ts";

@@ -1,4 +1,5 @@
 /** Runs the Node.js recipes as the manual's example tenant. `libraries.e2e.ts` does so for the other languages. */
+// runner: release
 // runner: timed-light (holders must renew their leases in time)
 import { suite } from "../support/suite.ts";
 import { both, nodeClusterRecipe, nodeRecipes } from "./programs.ts";

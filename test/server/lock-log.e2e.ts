@@ -1,4 +1,5 @@
 /** Real nodes log long waits and holds, with the client, for locks taken by SET, a script or LOCK.ACQUIRE. */
+// runner: release
 // runner: timed-light (a short hold must stay below the logging threshold)
 import * as assert from "uvu/assert";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";

@@ -1,4 +1,5 @@
 /** `--nx-wait` on real nodes. Waits last for many seconds here, so a command that must not wait would time out. */
+// runner: release
 import * as assert from "uvu/assert";
 import { clientScripts } from "../script/client-scripts.ts";
 import { untilQueued } from "../support/lock-queue.ts";

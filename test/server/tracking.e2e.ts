@@ -1,4 +1,5 @@
 /** Client-side caching in a cluster: a key read through one node is invalidated by writes through any node. */
+// runner: release
 import * as assert from "uvu/assert";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { RespClient } from "../support/resp-client.ts";
