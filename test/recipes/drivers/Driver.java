@@ -147,6 +147,14 @@ public class Driver {
     };
   }
 
+  /** The recipe's settings, with the observer. A running client accepts no hook. */
+  static RedissonClient redissonOfRecipe() {
+    var original = RedissonLocks.connect();
+    var config = new Config(original.getConfig()).setNettyHook(new UnlockObserver());
+    original.shutdown();
+    return Redisson.create(config);
+  }
+
   static RedissonClient redissonAtAgent() {
     var config = new Config().setLockWatchdogTimeout(LEASE.toMillis()).setNettyHook(new UnlockObserver());
     config.useSingleServer().setAddress(AGENT_URL);
@@ -159,7 +167,7 @@ public class Driver {
   }
 
   static Library open(String name) {
-    if (name.equals("Redisson")) return redisson(AGENT_URL == null ? RedissonLocks.connect() : redissonAtAgent());
+    if (name.equals("Redisson")) return redisson(AGENT_URL == null ? redissonOfRecipe() : redissonAtAgent());
     var connections = AGENT_URL == null ? SpringLocks.connect() : jedisAtAgent();
     connections.afterPropertiesSet();
     if (name.equals("ShedLock")) return shedLock(new RedisLockProvider.Builder(connections).safeUpdate(true).build());
