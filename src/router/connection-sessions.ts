@@ -92,6 +92,8 @@ export class LockSessions {
     // A split may have taken groups away since the replies were requested.
     const finishInAll = (replies: readonly Reply[]): void => {
       groups = this.#context.groups.map((group) => group.id);
+      // The repeated resume may have followed the session's end, or reached a new group.
+      for (const group of groups) this.#ensureEnd(group, id, { behind: session });
       finish(replies.length > groups.length ? [errors.SPLIT_INTERRUPTED] : replies);
     };
     const isEnd = (operation: Operation): boolean =>
@@ -160,9 +162,7 @@ export class LockSessions {
     group.query("sessions", [self], (views = []) => {
       for (const view of views) {
         if (view.node !== self || view.boot !== boot || view.endsMs !== 0) continue;
-        const [open] = this.#open.get(view.session) ?? [];
-        if (open !== undefined) open.touched.add(group.id);
-        else this.#endIn(group.id, view.session, { name: `moved ${group.id} ${view.session}` });
+        this.#ensureEnd(group.id, view.session, { name: `moved ${group.id} ${view.session}` });
       }
     });
   }
@@ -199,6 +199,13 @@ export class LockSessions {
     }
     this.#open.delete(session.id);
     for (const group of session.touched) this.#endIn(group, session.id, { behind: session });
+  }
+
+  /** Ends the session in the group when its last connection on this node closes, or now if it has none. */
+  #ensureEnd(group: GroupId, session: string, options: CleanupOptions): void {
+    const [open] = this.#open.get(session) ?? [];
+    if (open !== undefined) open.touched.add(group);
+    else this.#endIn(group, session, options);
   }
 
   #endIn(group: GroupId, session: string, options: CleanupOptions): void {

@@ -2,6 +2,7 @@
 // runner: slow
 import * as assert from "uvu/assert";
 import { LOST_SESSION_KEPT_MS } from "../../src/base/limits.ts";
+import { MOVED } from "../../src/machine/error-replies.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { LockConnection } from "../../src/server/locks/lock-connection.ts";
 import { LockPlans } from "../../src/server/locks/lock-plans.ts";
@@ -489,5 +490,28 @@ suite("router/connection-sessions", (test) => {
     world.until("it leads", () => world.allLed());
 
     isFreed(world, "0k", 4_000);
+  });
+
+  test("a resume that a slot move repeats after the disconnect does not revive the session", () => {
+    const world = ClusterWorld.ready({ nodes: 3, groups: 2 });
+    const first = bound(world, world.node(1), "0k");
+    const second = new LockClient(world.node(2));
+    const group = second.node.core.locks.context.group(1);
+    const write = group.write.bind(group);
+    const delayed: (() => void)[] = [];
+    group.write = (_, sink) => delayed.push(() => sink.resolve(MOVED));
+    const resumed = second.resume(first.id());
+    group.write = write;
+    second.close();
+    world.pass(100);
+
+    // Group 0 has applied the session's end by the time group 1 reports slots in transit.
+    for (const reply of delayed) reply();
+    world.answered(resumed);
+    world.pass(2_000);
+    assert.is(holderOf(world, "0k"), "bound");
+    first.close();
+
+    isFreed(world, "0k", 2_000);
   });
 });
