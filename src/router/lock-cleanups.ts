@@ -24,6 +24,11 @@ export interface CleanupOptions {
   readonly delayTicks?: number;
   /** Routes each attempt to the group that owns this lock at the time. */
   readonly anchor?: Anchor;
+  /**
+   * Locks that a slot move may have separated from `anchor`. Once slots have moved, the operation is repeated for
+   * each of them, and `done` receives the first reply that is not 0, if there is one.
+   */
+  readonly otherAnchors?: readonly Anchor[];
   /** For an operation that is not idempotent: retries only after an error that guarantees that nothing was done. */
   readonly atMostOnce?: boolean;
   /** Drops the cleanup if another one with this name is pending. */
@@ -33,6 +38,7 @@ export interface CleanupOptions {
 interface Cleanup extends RoutedSink {
   readonly group: GroupId;
   readonly operation: Operation;
+  anchor: Anchor | undefined;
   /** True if the cleanup is obsolete. An attempt in flight may still be applied, but there is no further attempt. */
   cancelled: boolean;
   /** Callbacks that run once the cleanup is applied or dropped. */
@@ -66,6 +72,8 @@ export class LockCleanups {
   send(group: GroupId, operation: Operation, options: CleanupOptions): void {
     const { done, behind, delayTicks = 0, anchor, name, atMostOnce = false } = options;
     if (name !== undefined && this.#pending.has(name)) return;
+    const remaining = [...(options.otherAnchors ?? [])];
+    let result: Reply = 0;
     const end = (): void => {
       this.#pending.delete(name ?? cleanup);
       for (const task of cleanup.after) task();
@@ -78,8 +86,14 @@ export class LockCleanups {
     };
     const resolve = (reply: Reply): void => {
       if (!mayHaveFailed(reply) || (atMostOnce && isUnknown(reply))) {
+        if (result === 0) result = reply;
+        if (remaining.length > 0 && this.#context.routes.hasMoved) {
+          cleanup.anchor = remaining.pop();
+          send();
+          return;
+        }
         end();
-        done?.(reply);
+        done?.(result);
       } else if (cleanup.cancelled) end();
       else this.#later(Math.ceil(this.#context.requestTicks / 10), send);
     };

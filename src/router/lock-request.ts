@@ -18,6 +18,7 @@
 import type { CommandName } from "../base/command-name.ts";
 import { NOT_IN_HEAP } from "../base/heap.ts";
 import type { GroupId, Millis } from "../base/ids.ts";
+import { keySlot } from "../base/key-slots.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import * as errors from "../group/error-replies.ts";
 import { isUnknown } from "../group/reply-outcome.ts";
@@ -35,7 +36,7 @@ import { BlockedRequest } from "./blocked-request.ts";
 import type { BlockedTable, Wait } from "./blocked-table.ts";
 import type { LockSessions } from "./connection-sessions.ts";
 import type { Anchor, ClientContext, RoutedSink } from "./lane.ts";
-import type { LockCleanups } from "./lock-cleanups.ts";
+import type { CleanupOptions, LockCleanups } from "./lock-cleanups.ts";
 import type { NodeContext } from "./node-context.ts";
 import type { LockRequestOperation } from "./lock-replies.ts";
 import { grantAfter, isNegative, isWait, spentGrant, ticketState } from "./lock-replies.ts";
@@ -547,14 +548,23 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
   #withdrawAfterGrace(): void {
     const { sessionGraceMs, tickMs } = this.#host.context.timings;
     const delayTicks = Math.max(1, Math.ceil(sessionGraceMs / tickMs));
-    const options = { behind: this.session, delayTicks, anchor: this };
+    const options = { behind: this.session, delayTicks, ...this.#anchors() };
     this.#host.cleanups.send(this.firstGroup, this.#withdrawal(), options);
   }
 
-  /** Sends the cancellation once the original command has completed, to the group that owns the keys by then. */
+  /** Sends the cancellation once the original command has completed, to the groups that own the keys by then. */
   #sendWithdrawal(operation: Operation, done: (found: Reply) => void): void {
-    const options = { done, behind: this.session, anchor: this };
+    const options = { done, behind: this.session, ...this.#anchors() };
     this.#host.cleanups.send(this.firstGroup, operation, options);
+  }
+
+  /** A lock that the owner already held does not move with the newly granted ones, so a withdrawal follows every key. */
+  #anchors(): Pick<CleanupOptions, "anchor" | "otherAnchors"> {
+    if (this.#keys === null || this.#pop !== null) return { anchor: this };
+    const { db } = this;
+    const bySlot = new Map(this.#keys.map((key) => [keySlot(db, key), { db, key, ticket: 0 }]));
+    bySlot.delete(keySlot(db, this.key));
+    return { anchor: this, otherAnchors: [...bySlot.values()] };
   }
 
   #withdrawal(): LockWithdrawOperation {

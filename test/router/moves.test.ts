@@ -249,6 +249,28 @@ suite("router/moves", (test) => {
     );
   });
 
+  test("a cancelled request for several locks releases a granted lock that has moved to another group", () => {
+    const world = ClusterWorld.ready({ nodes: 1 });
+    const node = world.node(1);
+    assert.is(groupOf(node, "f"), 0);
+    const client = new LockClient(node);
+    // Locks that one request has newly acquired move together, but "b" is not one of them.
+    world.answered(ask(client, acquire("b", "me", { ttlMs: 600_000 })));
+    const all = ask(client, acquireAll(["b", "f"], "me", { waitMs: 60_000, ttlMs: 600_000 }));
+    // The withdrawal waits for another operation of the session, so "f" moves after the grant and before it.
+    client.session.asked(0);
+    all.request?.interrupt(null);
+    move(world, slotsOf("f"), 1);
+    assert.is(world.answered(send(node, get("f"))), "me");
+    client.session.replied(0);
+
+    assert.not.ok(Array.isArray(world.answered(all)), "the client receives no grant");
+    world.pass(100);
+    assert.is(world.answered(send(node, get("b"))), "me", "the earlier lock stays");
+    assert.is(world.answered(send(node, get("f"))), null, "the moved lock is free");
+    assert.is(groupOf(node, "f"), 1);
+  });
+
   test("a DBSIZE sent from the reply callback of a slot move step counts the keys that have just left the group", () => {
     const world = ClusterWorld.ready({ nodes: 1 });
     const node = world.node(1);

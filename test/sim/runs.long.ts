@@ -56,6 +56,12 @@ suite(
     ] as const)
       test(title, async () => void (await passed("--agents=any", `--seed=${seed}`)));
 
+    for (const [seed, title] of [
+      ["final-2086", "a session ends although a slot move repeats its resume"],
+      ["final-2356", "a cancelled multi-key request releases a lock that has moved"],
+    ] as const)
+      test(title, async () => void (await passed("--short", `--seed=${seed}`)));
+
     test(`${SLICED_RUNS} runs that apply entries in slices pass, and slices meet faults`, async () => {
       const output = await passed("--sliced", "--seed=ci", `--runs=${SLICED_RUNS}`);
       for (const kind of OF_SLICES) assert.match(output, new RegExp(`^ +${kind} +[1-9]`, "m"));
