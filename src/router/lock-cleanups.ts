@@ -26,7 +26,7 @@ export interface CleanupOptions {
   readonly anchor?: Anchor;
   /**
    * Locks that a slot move may have separated from `anchor`. Once slots have moved, the operation is repeated for
-   * each of them, and `done` receives the first reply that is not 0, if there is one.
+   * each of them until its reply is not 0.
    */
   readonly otherAnchors?: readonly Anchor[];
   /** For an operation that is not idempotent: retries only after an error that guarantees that nothing was done. */
@@ -73,7 +73,6 @@ export class LockCleanups {
     const { done, behind, delayTicks = 0, anchor, name, atMostOnce = false } = options;
     if (name !== undefined && this.#pending.has(name)) return;
     const remaining = [...(options.otherAnchors ?? [])];
-    let result: Reply = 0;
     const end = (): void => {
       this.#pending.delete(name ?? cleanup);
       for (const task of cleanup.after) task();
@@ -86,14 +85,13 @@ export class LockCleanups {
     };
     const resolve = (reply: Reply): void => {
       if (!mayHaveFailed(reply) || (atMostOnce && isUnknown(reply))) {
-        if (result === 0) result = reply;
-        if (remaining.length > 0 && this.#context.routes.hasMoved) {
+        if (reply === 0 && remaining.length > 0 && this.#context.routes.hasMoved) {
           cleanup.anchor = remaining.pop();
           send();
           return;
         }
         end();
-        done?.(result);
+        done?.(reply);
       } else if (cleanup.cancelled) end();
       else this.#later(Math.ceil(this.#context.requestTicks / 10), send);
     };
