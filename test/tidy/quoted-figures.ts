@@ -11,32 +11,32 @@ export interface QuotedFigure {
 const LIMITS = "src/base/limits.ts";
 const BENCHMARKS = "docs/benchmarks.md";
 
-const THROUGHPUT = "pairs per second | 17,357 | see below | see below | 2,881 | 3,104 |";
-const REDIS = "10,613, one Redis server 27,708 and Redlock on five servers 3,395";
-const FAILOVER = "69 ms | not measured | none needed | 1,574 ms | 1,199 ms |";
+const THROUGHPUT = "pairs per second | 11,334 | see below | see below | 2,305 | 2,783 |";
+const REDIS = "10,635, one Redis server 23,485 and Redlock on five servers 3,287";
+const FAILOVER = "83 ms | not measured | none needed | 1,913 ms | 1,463 ms |";
 
 export const QUOTED_FIGURES: readonly QuotedFigure[] = [
   ...[
-    "| Paxlock, SET NX PX | 478 | 2,427 | 10,613 |",
-    "| SET NX PX, 1 Redis, fsync always | 1,367 | 7,191 | 27,708 |",
-    "| redlock, 5 Redis, fsync always | 506 | 1,869 | 3,395 |",
+    "| Paxlock, SET NX PX | 436 | 2,431 | 10,635 |",
+    "| SET NX PX, 1 Redis, fsync always | 1,635 | 8,467 | 23,485 |",
+    "| redlock, 5 Redis, fsync always | 599 | 1,700 | 3,287 |",
   ].map((source) => ({ quoted: REDIS, file: BENCHMARKS, source })),
   {
     quoted: THROUGHPUT,
     file: BENCHMARKS,
     source:
-      "100 workers | 17,357 (67 µs, 472 MB) | 2,881 (455 µs, 294 MB) | 3,104 (452 µs, 1,003 MB) |",
+      "100 workers | 11,334 (99 µs, 488 MB) | 2,305 (615 µs, 285 MB) | 2,783 (552 µs, 998 MB) |",
   },
-  ...["| Paxlock | 69 |", "| etcd | 1,574 |", "| ZooKeeper | 1,199 |"].map((source) => ({
+  ...["| Paxlock | 83 |", "| etcd | 1,913 |", "| ZooKeeper | 1,463 |"].map((source) => ({
     quoted: FAILOVER,
     file: BENCHMARKS,
     source,
   })),
   ...(
     [
-      ["0.9.0 (commit f6af9f41)", "--loop closed --seconds 2"],
+      ["0.12.0 (commit 5aeae5d7)", "--loop closed --seconds 2"],
       ["0.9.0 (commit 779f1274)", "--system etcd --seconds 2"],
-      ["0.10.1 (commit 93e75383)", "--part failover"],
+      ["0.12.0 (commit a5c3581f)", "--part failover"],
     ] as const
   ).map(([quoted, command]) => ({
     quoted,
