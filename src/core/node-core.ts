@@ -169,6 +169,7 @@ export class NodeCore implements NodeContext {
   #stopHousekeeping: (() => void) | null = null;
   /** The tick at which the shutdown began. Null before that. */
   #handoverSinceTick: number | null = null;
+  #reportedMs = 0;
 
   constructor(options: CoreOptions) {
     this.options = options;
@@ -489,6 +490,7 @@ export class NodeCore implements NodeContext {
   }
 
   #report(): void {
+    this.#reportedMs = this.clock.monotonicMs();
     const { stateBytesMax = NODE_STATE_BYTES_MAX, zone = "", replicas = 0 } = this.options;
     const boot = this.remote.isEnabled ? this.boot : 0;
     const tenantDemand = this.options.tenantDemand?.() ?? "";
@@ -544,7 +546,7 @@ export class NodeCore implements NodeContext {
     this.replica.tick();
     this.remote.tick();
     if (!this.isStopping) {
-      if (this.health.tick()) this.#report();
+      if (this.health.tick(this.#reportedMs)) this.#report();
       this.restartGate.tick();
       this.hosting.tick();
       this.#abandoned.tick();

@@ -161,6 +161,26 @@ suite(
       assert.equal([scene.blamed, scene.leaders], [[], [1]]);
     });
 
+    test("nodes whose own work delays every tick do not blame their links", () => {
+      for (const steps of [4, 7, 10]) {
+        const scene = new Scene();
+        const { nodes } = scene.world;
+        for (const node of nodes) {
+          node.cpuShare = 2 / 3;
+          node.freeze();
+        }
+        for (let step = 0; step < 600; step += 1) {
+          // The nodes differ in speed, so their reports drift apart.
+          const running = nodes.filter(({ id }) => step % (steps + 2 - id) === 0);
+          for (const node of running) node.thaw();
+          scene.world.pass(10);
+          for (const node of running) node.freeze();
+          scene.world.pass(STEP_MS - 10);
+        }
+        assert.equal(scene.blamed, [], `one tick in ${steps}`);
+      }
+    });
+
     test("long work of its own does not count as a loss of contact, but pauses do", () => {
       for (const cpuShare of [1, 0]) {
         const scene = new Scene();

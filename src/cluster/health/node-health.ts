@@ -25,6 +25,9 @@ const OVERDUE_SHARE = 0.8;
 /** A node reports to its peers on every fifth run of the policies, which is about once per second. */
 export const POLICY_RUNS_PER_REPORT = 5;
 
+/** A node whose own work delays its ticks reports after this many intervals. Its peers would otherwise blame their links. */
+const BUSY_REPORTS = 1.25;
+
 /** After this many report intervals without any message, the node is isolated. */
 const ISOLATED_REPORTS = 1.5;
 
@@ -90,10 +93,19 @@ export class NodeHealth {
     return { state, ...this.#vitals, ...timestamps };
   }
 
-  /** Call this on every tick. Returns true if the judgement has changed, which the peers should learn at once. */
-  tick(): boolean {
-    const { clock, timings, onEvent } = this.#context;
-    const nowMs = clock.monotonicMs();
+  /** Call this on every tick, with the time of this node's last report. Returns true if the peers need a report at once. */
+  tick(reportedMs: Millis): boolean {
+    const nowMs = this.#context.clock.monotonicMs();
+    const busyMs = this.#meter.busyDelayMs(nowMs);
+    // A node cannot hear its peers while it computes.
+    this.#isolatedFromMs += busyMs;
+    const isReportLate = busyMs > 0 && nowMs - reportedMs > BUSY_REPORTS * this.#reportMs;
+    return this.#update(nowMs) || isReportLate;
+  }
+
+  /** Returns true if the judgement has changed. */
+  #update(nowMs: Millis): boolean {
+    const { timings, onEvent } = this.#context;
     const wasHealthy = this.#probation.isOver(nowMs);
     this.#updateProbation(nowMs);
     // Reports that were queued during an outage arrive after it, and must not be the last word.
@@ -229,8 +241,6 @@ export class NodeHealth {
     if (version !== this.#preferenceVersion) this.#probation.reset();
     this.#preferenceVersion = version;
     const { outages } = this.#probation;
-    // A node cannot hear its peers while it computes.
-    this.#isolatedFromMs += this.#meter.busyDelayMs(nowMs);
     const isolation = nowMs > this.#isolatedFromMs ? "isolated" : null;
     this.#probation.update(this.#degradation === null ? isolation : "degraded", nowMs);
     if (this.repeatedOutages > outages)
