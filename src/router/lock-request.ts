@@ -398,7 +398,10 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
       if (routes.hasMoved) this.#host.lookUpInAllGroups(this);
       else this.elementLost();
     } else if (this.deadlineTick - requestTicks <= tick) {
-      this.#answer(null);
+      // Only the group of the first key was asked. The other locks may have been granted, and then moved.
+      const mayHoldLocks = routes.hasMoved && (this.#keys?.length ?? 1) > 1;
+      if (mayHoldLocks && this.#state.kind === "queued") this.withdraw(null);
+      else this.#answer(null);
     } else if (this.#state.kind === "queued") {
       // The late grant that was awaiting confirmation has ended in the meantime.
       this.#state = QUEUED;
