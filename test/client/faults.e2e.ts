@@ -32,6 +32,12 @@ import { hideStalls } from "./stall-free-time.ts";
 
 hideStalls();
 
+/** Code for a child process. It counts the runs of a timer that fires only while something else keeps the process alive. */
+const PRINT_TICKS_AT_EXIT = `
+  let ticks = 0;
+  setInterval(() => (ticks += 1), 100).unref();
+  process.on("exit", () => console.log(ticks));`;
+
 /** Short timeouts, so that the tests that wait for them finish quickly. */
 const PATIENCE = { requestTimeoutMs: 600, attemptTimeoutMs: 100, connectTimeoutMs: 100 };
 
@@ -822,14 +828,13 @@ suite("client/lock: giving up", (test) => {
         while ((await client.info("a")).waiters === 0);
         stop.abort();
         await given.catch(() => undefined);
-        const startMs = performance.now();
-        process.on("exit", () => console.log(performance.now() - startMs));
+        ${PRINT_TICKS_AT_EXIT}
         await client.close();`;
       const args = ["--import", "tsx", "--input-type=module", "--eval", program];
       const { stdout } = await promisify(execFile)(process.execPath, args);
 
       assert.is(cluster.waiters("a"), 0);
-      assert.ok(Number(stdout) < 1_000, `${stdout.trim()} ms`);
+      assert.ok(Number(stdout) < 10, `${stdout.trim()} ticks`);
     });
   });
 
@@ -843,16 +848,15 @@ suite("client/lock: giving up", (test) => {
         const waits = [client.acquire("a", { waitMs: 60_000 }), client.watch("a").next()];
         const ends = Promise.allSettled(waits);
         await new Promise((resolve) => setTimeout(resolve, 200));
-        const startMs = performance.now();
-        process.on("exit", () => console.log(performance.now() - startMs));
+        ${PRINT_TICKS_AT_EXIT}
         await client.close();
         for (const { reason } of await ends) console.log(reason.code);`;
       const args = ["--import", "tsx", "--input-type=module", "--eval", program];
       const { stdout } = await promisify(execFile)(process.execPath, args);
 
-      const [one, other, tookMs] = stdout.split("\n");
+      const [one, other, ticks] = stdout.split("\n");
       assert.equal([one, other], ["CLIENT_CLOSED", "CLIENT_CLOSED"]);
-      assert.ok(Number(tookMs) < 1_000, `${tookMs} ms`);
+      assert.ok(Number(ticks) < 10, `${ticks} ticks`);
     });
   });
 
