@@ -1010,7 +1010,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: 'else if (operation.kind === "lock-cancel")\n      endWaitUngranted(keyspace, waiter, null, "cancelled");\n',
     replace: "",
     flags: ["--lock-clients=12"],
-    known: "mutant-5",
+    known: "mutant-6",
   },
   {
     title: "a request that is withdrawn keeps its place",
@@ -1040,7 +1040,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "? local : feed.delivered;",
     replace: "? local : this.summary;",
     flags: [...REMOTE, "--faults=none"],
-    known: "mutant-15",
+    known: "mutant-36",
   },
   {
     title: "the sessions of a node that starts anew live on",
