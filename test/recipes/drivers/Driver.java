@@ -45,17 +45,24 @@ public class Driver {
   /** Reports a waiting reader as notified when the message of a write unlock reaches Redisson's socket. */
   static class UnlockObserver implements NettyHook {
     private static final Pattern MESSAGE = Pattern.compile("redisson_rwlock:\\{([^}]+)}\r\n\\$1\r\n1\r\n");
+    private static final int MESSAGE_BYTES_MAX = 256;
 
     public void afterBoostrapInitialization(Bootstrap bootstrap) {}
 
     public void afterChannelInitialization(Channel channel) {
       channel.pipeline().addFirst(new ChannelInboundHandlerAdapter() {
+        /** The unmatched end of the earlier reads, because a read can end in the middle of a message. */
+        private String rest = "";
+
         public void channelRead(ChannelHandlerContext context, Object bytes) {
-          for (var found = MESSAGE.matcher(((ByteBuf) bytes).toString(StandardCharsets.ISO_8859_1)); found.find(); ) {
+          String text = rest + ((ByteBuf) bytes).toString(StandardCharsets.ISO_8859_1);
+          int matchedEnd = 0;
+          for (var found = MESSAGE.matcher(text); found.find(); matchedEnd = found.end()) {
             READERS.forEach((job, key) -> {
               if (key.equals(found.group(1))) System.out.println(job + " notified");
             });
           }
+          rest = text.substring(Math.max(matchedEnd, text.length() - MESSAGE_BYTES_MAX));
           context.fireChannelRead(bytes);
         }
       });
