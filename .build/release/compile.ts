@@ -1,14 +1,14 @@
 /** Compiles the Go and Java programs that CI does not run, so that a rename cannot break them unnoticed. */
 import { cpSync, mkdtempSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
-import { javaProgram, output } from "../../test/languages/projects.ts";
-import { both, goClusterRecipe, otherRecipes } from "../../test/recipes/programs.ts";
+import { javaProgram, output } from "../../test/sdk/projects.ts";
+import { both, goClusterRecipe, otherRecipes } from "../../test/without-agent/programs.ts";
 import { withTemporaryDirectory } from "../../test/support/temporary-directory.ts";
 
-const GO_MODULES = ["test/clients/go", "bench/deployments/go"];
+const GO_MODULES = ["test/libraries/go", "bench/deployments/go"];
 const JAVA_PROGRAMS = [
-  "test/clients/java/Main.java",
-  "test/clients/java/Fencing.java",
+  "test/libraries/java/Main.java",
+  "test/libraries/java/Fencing.java",
   "bench/fairness/JedisWorkers.java",
 ];
 
@@ -23,6 +23,6 @@ await withTemporaryDirectory(async (scratch) => {
   for (const path of JAVA_PROGRAMS) {
     const cwd = mkdtempSync(join(scratch, "java-"));
     cpSync(dirname(path), cwd, { recursive: true });
-    await javaProgram(cwd, resolve("test/clients/java/pom.xml"), basename(path));
+    await javaProgram(cwd, resolve("test/libraries/java/pom.xml"), basename(path));
   }
 });

@@ -2,8 +2,8 @@
 import { createHash } from "node:crypto";
 import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { output } from "../../test/languages/projects.ts";
-import { printedFile } from "../../test/recipes/programs.ts";
+import { output } from "../../test/sdk/projects.ts";
+import { printedFile } from "../../test/without-agent/programs.ts";
 import { ManagedProcess } from "../../test/support/managed-process.ts";
 import { paxlockCommand } from "../../test/support/paxlock-process.ts";
 import { freePortRange } from "../../test/support/ports.ts";

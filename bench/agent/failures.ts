@@ -1,7 +1,7 @@
 /** Measures how long the applications of agents wait when their node fails. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { failAgentsNode, titleOf, withAgentTestbed } from "../../test/agent/node-failures.ts";
-import { FAULTS, ROLES } from "../../test/recipes/node-faults.ts";
+import { FAULTS, ROLES } from "../../test/without-agent/node-faults.ts";
 import { AgentProcess } from "../../test/support/agent-process.ts";
 import { taken, textOf } from "../../test/support/moves.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../../test/support/paxlock-cluster.ts";

@@ -39,14 +39,14 @@ export const LIBRARIES: Readonly<Record<LibraryName, Library>> = {
 
 async function installRedisPy(): Promise<Workers> {
   const python = join(CACHE, "venv", "bin", "python");
-  const pins = pathOf("../../test/clients/python/requirements.txt");
+  const pins = pathOf("../../test/libraries/python/requirements.txt");
   await outputOf({ command: "python3", args: ["-m", "venv", join(CACHE, "venv")] });
   await outputOf({ command: python, args: ["-m", "pip", "install", "-c", pins, "redis"] });
   return asProgram(python, pathOf("redis-py.py"));
 }
 
 async function installRedsync(): Promise<Workers> {
-  const [program, cwd] = [join(CACHE, "redsync"), pathOf("../../test/clients/go")];
+  const [program, cwd] = [join(CACHE, "redsync"), pathOf("../../test/libraries/go")];
   await outputOf({ command: "go", args: ["build", "-o", program, "./fairness"], cwd });
   return asProgram(program);
 }
@@ -67,7 +67,7 @@ async function installJedis(): Promise<Workers> {
   const cache = join(CACHE, "java/");
   const project = [
     "-f",
-    pathOf("../../test/clients/java"),
+    pathOf("../../test/libraries/java"),
     `-Dcache=${cache}`,
     `-Dmaven.repo.local=${cache}repository`,
   ];

@@ -2,9 +2,9 @@
 // runner: release
 // runner: timed (nodes under load must reply within the libraries' timeouts)
 // runner: online
-import { TOOLCHAINS } from "../languages/projects.ts";
-import { FAULTS, ROLES } from "../recipes/node-faults.ts";
-import { otherRecipes } from "../recipes/programs.ts";
+import { TOOLCHAINS } from "../sdk/projects.ts";
+import { FAULTS, ROLES } from "../without-agent/node-faults.ts";
+import { otherRecipes } from "../without-agent/programs.ts";
 import { suite } from "../support/suite.ts";
 import { nodeDefaults, surviveBehindAgent } from "./default-clients.ts";
 

@@ -1,6 +1,6 @@
 /** The Node.js libraries behind `paxlock agent`, with each fault in each role. `all-default-clients.e2e.ts` has all combinations. */
 // runner: timed (nodes under load must reply within the libraries' timeouts)
-import { FAULTS, ROLES } from "../recipes/node-faults.ts";
+import { FAULTS, ROLES } from "../without-agent/node-faults.ts";
 import { suite } from "../support/suite.ts";
 import { nodeDefaults, surviveBehindAgent } from "./default-clients.ts";
 

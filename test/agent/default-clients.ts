@@ -4,9 +4,9 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Redis } from "ioredis";
 import * as assert from "uvu/assert";
-import { withPrograms, type Driver } from "../languages/driver.ts";
-import { acquire, linkPackages, withVariables, type Build } from "../recipes/programs.ts";
-import { Workload } from "../recipes/workload.ts";
+import { withPrograms, type Driver } from "../sdk/driver.ts";
+import { acquire, linkPackages, withVariables, type Build } from "../without-agent/programs.ts";
+import { Workload } from "../without-agent/workload.ts";
 import { compile } from "../support/bundle.ts";
 import { MANUAL_LIMITS } from "../support/manual-tenant.ts";
 import { taken } from "../support/moves.ts";
@@ -32,7 +32,7 @@ const NODE_REDIS = `
 import { createClient } from "redis";
 export const redis = await createClient({ url: process.env.LOCK_URL }).connect();`;
 
-/** The connection and the locks of each program, for `test/recipes/drivers/node.ts`. */
+/** The connection and the locks of each program, for `test/without-agent/drivers/node.ts`. */
 const NODE_MODULES: Readonly<Record<string, readonly [connection: string, locks: string]>> = {
   redlock5: [
     IOREDIS,
@@ -79,7 +79,7 @@ const NODE_MODULES: Readonly<Record<string, readonly [connection: string, locks:
 };
 
 export const nodeDefaults: Build = async (scratch) => {
-  const driver = await compile("test/recipes/drivers/node.ts");
+  const driver = await compile("test/without-agent/drivers/node.ts");
   const nodeRedis = fileURLToPath(new URL("../../node_modules/redis", import.meta.url));
   const programs = Object.entries(NODE_MODULES).map(([name, [connection, locks]]) => {
     const cwd = mkdtempSync(join(scratch, "project-"));

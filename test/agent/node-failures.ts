@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { present } from "../../src/base/assert.ts";
 import type { TlsFiles } from "../../src/base/tls-settings.ts";
-import type { Fault, ROLES } from "../recipes/node-faults.ts";
+import type { Fault, ROLES } from "../without-agent/node-faults.ts";
 import { withAgent, type AgentProcess } from "../support/agent-process.ts";
 import { FlakyNetwork } from "../support/flaky-proxy.ts";
 import { addManualTenant, TENANT_LOGIN } from "../support/manual-tenant.ts";

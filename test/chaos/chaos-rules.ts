@@ -2,7 +2,7 @@
 import * as assert from "uvu/assert";
 import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
-import { EXTEND, UNLOCK, until } from "../clients/support.ts";
+import { EXTEND, UNLOCK, until } from "../libraries/support.ts";
 import { Prng } from "../../src/base/prng.ts";
 import type { ClusterOptions } from "./cluster.ts";
 import { table, withTrial, type Felt, type Trial, type TrialOptions } from "./experiment.ts";

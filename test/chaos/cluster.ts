@@ -7,7 +7,7 @@ import { open } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { readStatus, type NodeStatus } from "../../src/admin/status.ts";
-import { until } from "../clients/support.ts";
+import { until } from "../libraries/support.ts";
 import { ManagedProcess, type Exit } from "../support/managed-process.ts";
 import {
   paxlockCommand,

@@ -11,7 +11,7 @@ import { OK, type Reply } from "../../src/base/reply.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import { groupOfHashSlot, hashSlot } from "../../src/base/hash-slot.ts";
 import { changes, keysOf, type Action } from "../sim/history.ts";
-import { EXTEND, UNLOCK } from "../clients/support.ts";
+import { EXTEND, UNLOCK } from "../libraries/support.ts";
 import { Application, type RedisClass } from "./application.ts";
 import type { GuardedResource, Visit } from "./guarded-resource.ts";
 import type { History, Outcome } from "./history.ts";

@@ -8,7 +8,7 @@ import Redlock from "redlock5";
 import * as assert from "uvu/assert";
 import { createClient } from "../../src/client/index.ts";
 import type { TlsFiles } from "../../src/base/tls-settings.ts";
-import { until } from "../clients/support.ts";
+import { until } from "../libraries/support.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { contents } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";

@@ -9,7 +9,7 @@ import { RespClient } from "../support/resp-client.ts";
 import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
-import { runProgram } from "../clients/support.ts";
+import { runProgram } from "../libraries/support.ts";
 import { until } from "../support/until.ts";
 
 const NOT_THIS_KEY = /^NOPERM this user has no permissions to access one of the keys/;

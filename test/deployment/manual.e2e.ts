@@ -7,7 +7,7 @@ import { get } from "node:https";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
-import { printed } from "../languages/printed.ts";
+import { printed } from "../sdk/printed.ts";
 import { suite } from "../support/suite.ts";
 import { until } from "../support/until.ts";
 import { block, local, withSite, type Site } from "./site.ts";

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
 import { INIT_PORTS } from "../../src/cli/own-commands.ts";
-import { printed } from "../languages/printed.ts";
+import { printed } from "../sdk/printed.ts";
 import { ManagedProcess } from "../support/managed-process.ts";
 import { paxlockCommand } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";

@@ -8,7 +8,7 @@ import { present } from "../../src/base/assert.ts";
 import type { NodeStatus } from "../../src/admin/status.ts";
 import { readStatus } from "../../src/admin/status.ts";
 import { JOIN_FILE } from "../../src/storage/format.ts";
-import { printed } from "../languages/printed.ts";
+import { printed } from "../sdk/printed.ts";
 import type { ManagedProcess } from "../support/managed-process.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";

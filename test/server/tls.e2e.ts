@@ -9,7 +9,7 @@ import { connect, type ConnectionOptions } from "node:tls";
 import { Redis } from "ioredis";
 import { createClient } from "redis";
 import * as assert from "uvu/assert";
-import { runProgram, until } from "../clients/support.ts";
+import { runProgram, until } from "../libraries/support.ts";
 import { runPaxlock, tlsOptions, withPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import { contents, RespClient } from "../support/resp-client.ts";

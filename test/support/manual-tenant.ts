@@ -1,7 +1,7 @@
 /** The example tenant of `docs/tenants.md`, with which every tested library must work. */
 import { once } from "node:events";
 import { connect, createServer, type AddressInfo, type Socket } from "node:net";
-import { printed } from "../languages/printed.ts";
+import { printed } from "../sdk/printed.ts";
 import { taken } from "./moves.ts";
 import type { PaxlockCluster } from "./paxlock-cluster.ts";
 

@@ -9,7 +9,7 @@ import * as assert from "uvu/assert";
 import { ERROR_CODES } from "../../src/commands/error-codes.ts";
 import { ALL } from "../../src/commands/table.ts";
 import { environmentName, EXEC_VARIABLES, OPTIONS } from "../../src/config/options.ts";
-import type { Result } from "../clients/results.ts";
+import type { Result } from "../libraries/results.ts";
 import { suite } from "../support/suite.ts";
 import { COMMAND_GROUPS, COMMAND_NOTES } from "./command-notes.ts";
 import { commandSyntax } from "./command-syntax.ts";

@@ -16,7 +16,7 @@ import { OPTIONS, SECTIONS as OPTION_SECTIONS } from "../../src/config/options.t
 import type { Option } from "../../src/config/options.ts";
 import { describeBounds, describeDefault } from "../../src/config/values.ts";
 import { METRICS } from "../../src/http/metrics.ts";
-import { kindOf, readResults, type Result } from "../clients/results.ts";
+import { kindOf, readResults, type Result } from "../libraries/results.ts";
 import { MEANT_DIFFERENCES } from "../differential/meant-differences.ts";
 import { COMMAND_GROUPS, COMMAND_NOTES, OWN_GROUPS } from "./command-notes.ts";
 import { commandSyntax } from "./command-syntax.ts";

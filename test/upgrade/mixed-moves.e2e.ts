@@ -10,7 +10,7 @@ import { basename, join } from "node:path";
 import { tsImport } from "tsx/esm/api";
 import * as assert from "uvu/assert";
 import { fillLocks } from "../../bench/fill.ts";
-import { UNLOCK } from "../clients/support.ts";
+import { UNLOCK } from "../libraries/support.ts";
 import { Crowd, LONG_MS } from "../cluster/moves/moves-crowd.ts";
 import { move, taken, textOf, untilSlots } from "../support/moves.ts";
 import type { PaxlockCluster } from "../support/paxlock-cluster.ts";

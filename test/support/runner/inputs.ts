@@ -7,7 +7,7 @@ import type { TestFile } from "./test-files.ts";
 export type Sources = ReadonlyMap<string, string>;
 
 /** The library tests rewrite these files, so they are not inputs. */
-export const RECORDED = ["test/clients/results.tsv", "docs/reference/libraries.md"];
+export const RECORDED = ["test/libraries/results.tsv", "docs/reference/libraries.md"];
 
 const digest = (text: string): string => createHash("sha256").update(text).digest("hex");
 

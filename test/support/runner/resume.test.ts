@@ -38,7 +38,7 @@ suite("support/resume", (test) => {
     assert.equal(affectedBy(D), [C, D]);
     assert.equal(affectedBy("docs/page.md"), [B, D]);
     assert.equal(affectedBy("docs/named.md"), [A, B, D]);
-    assert.equal(affectedBy("test/clients/results.tsv"), []);
+    assert.equal(affectedBy("test/libraries/results.tsv"), []);
     assert.equal(affectedBy("test/fixture.ts"), [A, D]);
     assert.equal(affectedBy("test/sim/bugs.ts"), [C, D]);
     assert.equal(affectedBy("bench/main.ts"), [B, D]);
