@@ -236,6 +236,10 @@ export const FEATURES = {
   // Level 15.
   /** A node forwards the requests of one turn in one message, and receives their replies in one message. */
   forwardBatches: 15,
+
+  // Level 16.
+  /** A blocked request of an agent's stream has a name, so that it can continue on another node. */
+  namedWaits: 16,
 } as const;
 
 /** The highest feature level that this build supports. */

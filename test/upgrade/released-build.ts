@@ -39,6 +39,7 @@ export const UPGRADED_RELEASES: readonly ReleasedCommit[] = [
   { commit: "269f421131deaf53038bb8c138c62d1829a5e481", version: "0.9.0", featureLevel: 12 },
   { commit: "b2a201a4a6308c1323faae1a807e92abfe944e7f", version: "0.10.1", featureLevel: 13 },
   { commit: "76b174c93f0dc357c18fe875f9751b6ec5bc819c", version: "0.11.0", featureLevel: 14 },
+  { commit: "0f4655db4400d5f03fb35825f6aadca086555e31", version: "0.12.0", featureLevel: 15 },
 ];
 
 /** The baseline of the cost benchmark. It may have the same feature level as this build. */
