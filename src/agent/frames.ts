@@ -15,6 +15,14 @@ export const LINK_REQUEST = `*3\r\n$6\r\nCLIENT\r\n$4\r\nLINK\r\n$1\r\n${LINK_VE
 
 export const LINK_ACCEPTED = "+OK\r\n";
 
+/**
+ * The revisions of the frames, by the release that has introduced them. A link uses the lower revision of its two
+ * sides. A frame, flag or enum value may be sent only if the link's revision has it, because decoders are strict.
+ */
+export const REVISIONS = { v0_11: 1, v0_13: 2 } as const;
+
+export const LATEST_REVISION: number = REVISIONS.v0_13;
+
 /** The largest payload of a `data` frame. */
 export const DATA_BYTES_MAX = 32 * 1024;
 
@@ -80,7 +88,17 @@ export interface CreditFrame extends OnStream {
   readonly bytes: number;
 }
 
+/**
+ * The first frame of a node, which the agent answers with its own first frame. It is encoded as credit for handle 0,
+ * which no stream has, so a side at revision 1 ignores it.
+ */
+export interface RevisionFrame {
+  readonly kind: "revision";
+  readonly latest: number;
+}
+
 export type AgentFrame =
+  | RevisionFrame
   | OpenFrame
   | DataFrame
   | CreditFrame
@@ -143,12 +161,13 @@ export interface StatusFrame {
   readonly stalledMs: Millis;
 }
 
-export type NodeFrame = OutFrame | CreditFrame | CloseFrame | StatusFrame;
+export type NodeFrame = RevisionFrame | OutFrame | CreditFrame | CloseFrame | StatusFrame;
 
 const CODES = {
   open: 1,
   data: 2,
   credit: 3,
+  revision: 3,
   end: 4,
   leave: 5,
   probe: 6,
@@ -167,7 +186,7 @@ export function writeFrame(writer: ByteWriter, frame: AgentFrame | NodeFrame): v
   const start = writer.length;
   writer.u32(0);
   writer.u8(CODES[frame.kind]);
-  if (frame.kind !== "probe" && frame.kind !== "status") writer.varint(frame.handle);
+  if ("handle" in frame) writer.varint(frame.handle);
   switch (frame.kind) {
     case "data":
       writer.varint(frame.stamp);
@@ -182,6 +201,10 @@ export function writeFrame(writer: ByteWriter, frame: AgentFrame | NodeFrame): v
       break;
     case "credit":
       writer.varint(frame.bytes);
+      break;
+    case "revision":
+      writer.varint(0);
+      writer.varint(frame.latest);
       break;
     case "end":
     case "leave":
@@ -275,7 +298,7 @@ function readAgentFrame(reader: ByteReader): AgentFrame | null {
     case CODES.open:
       return readOpen(reader, handle);
     case CODES.credit:
-      return { kind: "credit", handle, bytes: reader.varint() };
+      return readCredit(reader, handle);
     case CODES.end:
       return { kind: "end", handle };
     case CODES.leave:
@@ -283,6 +306,13 @@ function readAgentFrame(reader: ByteReader): AgentFrame | null {
     default:
       return null;
   }
+}
+
+function readCredit(reader: ByteReader, handle: number): CreditFrame | RevisionFrame {
+  const value = reader.varint();
+  return handle === 0
+    ? { kind: "revision", latest: value }
+    : { kind: "credit", handle, bytes: value };
 }
 
 function readOpen(reader: ByteReader, handle: number): OpenFrame | null {
@@ -313,7 +343,7 @@ function readNodeFrame(reader: ByteReader): NodeFrame | null {
     case CODES.out:
       return readOut(reader, handle);
     case CODES.credit:
-      return { kind: "credit", handle, bytes: reader.varint() };
+      return readCredit(reader, handle);
     case CODES.close: {
       const reason = CLOSE_REASONS[reader.u8()];
       return reason === undefined ? null : { kind: "close", handle, reason, error: reader.text() };

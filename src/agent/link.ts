@@ -5,9 +5,11 @@ import type { AgentFrame, CloseFrame, OutFrame, StatusFrame } from "./frames.ts"
 import {
   decodeNodeFrame,
   FrameSplitter,
+  LATEST_REVISION,
   LINK_ACCEPTED,
   LINK_REQUEST,
   NODE_FRAME_BYTES_MAX,
+  REVISIONS,
   writeFrame,
 } from "./frames.ts";
 import type { AgentPorts, Pipe } from "./ports.ts";
@@ -44,6 +46,8 @@ export class Link<Stream extends LinkedStream> {
   readonly streams = new Map<number, Stream>();
   /** Null until the node has accepted the link. */
   status: StatusFrame | null = null;
+  /** The revision of the frames that both sides know. It is final once the link has a status. */
+  revision: number = REVISIONS.v0_11;
   /** When the last bytes arrived, or else when the link was dialled. */
   heardAtMs: Millis;
   /** When the latest probe was sent. The request for the link counts as the first one. */
@@ -172,7 +176,10 @@ export class Link<Stream extends LinkedStream> {
     const frame = decodeNodeFrame(body);
     if (frame === null) return false;
     if (frame.kind === "status") this.#statusCame(frame);
-    else {
+    else if (frame.kind === "revision") {
+      this.revision = Math.min(frame.latest, LATEST_REVISION);
+      this.send({ kind: "revision", latest: LATEST_REVISION });
+    } else {
       const stream = this.streams.get(frame.handle);
       if (frame.kind === "out") stream?.output(frame);
       else if (frame.kind === "credit") stream?.credited(frame.bytes);

@@ -25,9 +25,11 @@ const textOf = (length?: number) =>
     .map((codes) => String.fromCharCode(...codes));
 const ascending = fc.tuple(number, number, number).map((all) => all.sort((a, b) => a - b));
 const kind = <const Kind>(name: Kind) => fc.constant(name);
-const credit = fc.record({ kind: kind("credit"), handle: number, bytes: number });
+const credit = fc.record({ kind: kind("credit"), handle: number.map((n) => n + 1), bytes: number });
+const revision = fc.record({ kind: kind("revision"), latest: number });
 
 const agentFrame: fc.Arbitrary<AgentFrame> = fc.oneof(
+  revision,
   credit,
   fc.record({ kind: fc.constantFrom("end" as const, "leave" as const), handle: number }),
   fc.record({ kind: kind("probe"), isUrgent: fc.boolean() }),
@@ -46,6 +48,7 @@ const agentFrame: fc.Arbitrary<AgentFrame> = fc.oneof(
 );
 
 const nodeFrame: fc.Arbitrary<NodeFrame> = fc.oneof(
+  revision,
   credit,
   fc.record({
     ...{ kind: kind("close"), handle: number },
@@ -143,6 +146,7 @@ suite("link frames", (test) => {
       },
       { kind: "data", handle: 1, stamp: 5, answered: 3, bytes: a },
       { kind: "credit", handle: 1, bytes: 6 },
+      { kind: "revision", latest: 2 },
       { kind: "end", handle: 1 },
       { kind: "leave", handle: 1 },
       { kind: "probe", isUrgent: true },
@@ -162,6 +166,7 @@ suite("link frames", (test) => {
         "01011030313233343536373839616263646566ac02010175017001aa01bb020304",
         "02010503aa",
         "030106",
+        "030002",
         "0401",
         "0501",
         "0601",

@@ -5,7 +5,9 @@ import {
   AGENT_FRAME_BYTES_MAX,
   decodeAgentFrame,
   FrameSplitter,
+  LATEST_REVISION,
   LINK_ACCEPTED,
+  REVISIONS,
   writeFrame,
 } from "../../agent/frames.ts";
 import { ByteWriter } from "../../base/bytes.ts";
@@ -36,6 +38,7 @@ export class Link implements StreamCarrier {
   readonly socket: Socket;
   readonly streams = new Map<number, Stream>();
   heardAtMs: Millis;
+  revision: number = REVISIONS.v0_11;
   readonly #host: LinkHost;
   readonly #descriptor: number;
   readonly #writer = new ByteWriter();
@@ -60,6 +63,7 @@ export class Link implements StreamCarrier {
     socket.on("end", () => this.close(null));
     socket.on("close", () => this.close(null));
     this.#writer.bytes(Buffer.from(LINK_ACCEPTED, "latin1"));
+    this.send({ kind: "revision", latest: LATEST_REVISION });
     this.send(host.status("idle"));
   }
 
@@ -142,6 +146,10 @@ export class Link implements StreamCarrier {
       if (!this.#hasAnsweredProbe) this.#write();
       this.#hasAnsweredProbe = true;
       return true;
+    }
+    if (frame.kind === "revision") {
+      this.revision = Math.min(frame.latest, LATEST_REVISION);
+      return this.#lastHandle === 0;
     }
     if (frame.kind === "open") return this.#open(frame);
     const stream = this.streams.get(frame.handle);

@@ -45,6 +45,8 @@ export interface StreamHost {
 
 /** The link of a stream. */
 export interface StreamCarrier {
+  /** The revision of the frames that both sides know. It is final before the first stream opens. */
+  readonly revision: number;
   send(frame: NodeFrame): void;
   /** Requests a call of {@link Stream.flush} after the connections have written their output. */
   wantsFlush(stream: Stream): void;
