@@ -5,7 +5,7 @@ import { connect, createServer } from "node:net";
 import { Agent } from "../../src/agent/agent.ts";
 import type { Login } from "../../src/agent/frames.ts";
 import type { AgentEvent } from "../../src/agent/ports.ts";
-import { forwardEvents, pipeOf, SYSTEM_PORTS } from "../../src/client/agent-sockets.ts";
+import { forwardEvents, pipeOf, SYSTEM_PORTS } from "../../src/client/connector/sockets.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { until } from "../support/until.ts";
 

@@ -11,7 +11,7 @@ import {
   pipeOf,
   socketProblem,
   SYSTEM_PORTS,
-} from "../../client/agent-sockets.ts";
+} from "../../client/connector/sockets.ts";
 import { VERSION } from "../../config/version.ts";
 import { createLog, streamSink, type Logger } from "../../node/log.ts";
 import { sharedLookup } from "../../transport/lookup.ts";

@@ -1,7 +1,7 @@
 /** Connects a socket of the application to the agent. Each request needs a read and a write, so both bypass Node's streams. */
 import type { Socket } from "node:net";
 import type { Agent } from "../../agent/agent.ts";
-import { forwardEvents, pipeOf } from "../../client/agent-sockets.ts";
+import { forwardEvents, pipeOf } from "../../client/connector/sockets.ts";
 import { descriptorOf, readDirectly, writeDirectly } from "../../transport/direct-io.ts";
 
 export function serveSocket(agent: Agent, socket: Socket): void {

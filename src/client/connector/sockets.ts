@@ -3,10 +3,10 @@ import { randomBytes } from "node:crypto";
 import { connect, type LookupFunction, type Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { connect as connectTls, type ConnectionOptions } from "node:tls";
-import type { AgentPorts, Pipe, PipeEvents } from "../agent/ports.ts";
-import { parseEndpoint } from "../base/address.ts";
-import { assert } from "../base/assert.ts";
-import type { Millis } from "../base/ids.ts";
+import type { AgentPorts, Pipe, PipeEvents } from "../../agent/ports.ts";
+import { parseEndpoint } from "../../base/address.ts";
+import { assert } from "../../base/assert.ts";
+import type { Millis } from "../../base/ids.ts";
 
 /** How long a closing connection waits for a peer that does not read its last replies or does not close. */
 const LINGER_MS: Millis = 5_000;

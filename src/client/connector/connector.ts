@@ -1,11 +1,11 @@
 /** Runs the agent inside a Node.js application, as a connector of ioredis 5 or 6. */
 import type { Duplex } from "node:stream";
 import type { ConnectionOptions } from "node:tls";
-import { Agent } from "../agent/agent.ts";
-import type { AgentEvent } from "../agent/ports.ts";
-import { formatEndpoint, parseEndpoint } from "../base/address.ts";
-import type { Millis } from "../base/ids.ts";
-import { dialNode, forwardEvents, pipeOf, SYSTEM_PORTS } from "./agent-sockets.ts";
+import { Agent } from "../../agent/agent.ts";
+import type { AgentEvent } from "../../agent/ports.ts";
+import { formatEndpoint, parseEndpoint } from "../../base/address.ts";
+import type { Millis } from "../../base/ids.ts";
+import { dialNode, forwardEvents, pipeOf, SYSTEM_PORTS } from "./sockets.ts";
 import { StreamEnd } from "./stream-pair.ts";
 
 /** The value of ioredis's option `Connector`. Its instance type is `never`, to fit the class of every ioredis version. */
