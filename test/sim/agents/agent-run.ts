@@ -27,6 +27,7 @@ import type { Command, Result } from "./connection.ts";
 import { AppConnection } from "./connection.ts";
 import { isFailure, Ledger } from "./ledger.ts";
 import { inject, SILENT_FAULTS } from "./node-faults.ts";
+import { PauseLimit } from "./pause-limit.ts";
 import { destroyCluster, startBackup, startRestore } from "./restore.ts";
 import type { ChaosFault, Theme } from "./scenario.ts";
 import { CHAOS_FAULTS, drawShape, drawTheme, NODE_FAULTS } from "./scenario.ts";
@@ -35,9 +36,6 @@ import { Wires } from "./wires.ts";
 import { KEYS, TEAMS } from "./workloads.ts";
 
 const STEP_MS = 25;
-
-/** The longest pause that one fault may cause: usually, and if a group needs an election. */
-const PAUSE_MS_MAX = { usual: 500, election: 1_500 };
 
 /** The patience of an agent reaches its maximum after three false alarms. */
 const OVERLOAD_MOVES_MAX = 4;
@@ -70,9 +68,7 @@ export class AgentRun implements AppWorld {
   readonly #hosts: Host[] = [];
   readonly #applications: Application[] = [];
   readonly #notes: string[] = [];
-  #pauseMsMax = Infinity;
-  /** The number of groups, and when it last grew. */
-  #newest = { groups: 0, atMs: 0 };
+  readonly #pauses: PauseLimit;
 
   constructor(options: RunOptions) {
     const root = new Prng(options.seed);
@@ -94,6 +90,7 @@ export class AgentRun implements AppWorld {
     );
     this.#wires = new Wires(this.events, root.split("wires"));
     this.#cluster = this.#createCluster(root.split("cluster"), "sim-0", false);
+    this.#pauses = new PauseLimit(this.#cluster, this.swarm);
   }
 
   run(): Tally {
@@ -137,17 +134,7 @@ export class AgentRun implements AppWorld {
 
   waited(ms: number, what: () => string): void {
     this.trace.line("tell", this.events.nowUs, NONE, NONE, NONE, NONE);
-    const { nowMs } = this.events;
-    const groups = Math.max(...this.#cluster.nodes.map(({ core }) => core?.groups.length ?? 0));
-    if (groups > this.#newest.groups) this.#newest = { groups, atMs: nowMs };
-    if (ms <= this.#pauseMsMax) return;
-    // A subscription waits for the first election of a new group without a local replica.
-    const hasNewGroup =
-      this.swarm.placement !== "off" && nowMs - this.#newest.atMs < PAUSE_MS_MAX.election;
-    if (!hasNewGroup || ms > PAUSE_MS_MAX.election || !/ for p?subscribe /.test(what()))
-      throw new NotAlive(
-        `a pause is at most ${this.#pauseMsMax} ms: ${Math.round(ms)} ms of ${what()}`,
-      );
+    this.#pauses.check(ms, what);
   }
 
   log(text: () => string): void {
@@ -173,27 +160,16 @@ export class AgentRun implements AppWorld {
 
   #failOnce(): void {
     const [fault, victim] = [this.#random.pick(NODE_FAULTS), this.#pickVictim()];
-    const leads = victim.core?.replica.groups.some(({ isLeader }) => isLeader) === true;
-    // A slot move or a new group can make the victim a leader at this very moment.
-    const needsElection = SILENT_FAULTS.has(fault) && (leads || this.swarm.moves);
-    // Replacing the silent source of a remote group's events also takes a lease period.
-    const mayServeEvents = SILENT_FAULTS.has(fault) && this.swarm.placement !== "off";
-    const isSlow = needsElection || mayServeEvents;
-    this.#pauseMsMax = PAUSE_MS_MAX[isSlow ? "election" : "usual"];
+    this.#pauses.enforce(SILENT_FAULTS.has(fault) ? victim : null);
     const forMs = this.#random.pick([150, 400, 1_000, 2_500, 7_000]);
     this.#inject(fault, victim, forMs);
-    for (let ms = 0; ms < forMs + 1_000; ms += STEP_MS) {
-      this.#pass(STEP_MS);
-      // A leader may hand over to the victim before it notices the fault, which also needs an election.
-      const others = this.#cluster.nodes.filter((node) => node !== victim);
-      const groups = others.flatMap(({ core }) => core?.groups ?? []);
-      if (SILENT_FAULTS.has(fault) && groups.some(({ summary }) => summary.leader === 0))
-        this.#pauseMsMax = PAUSE_MS_MAX.election;
-    }
+    this.#pass(forMs);
+    this.#pauses.endSilence();
+    this.#pass(1_000);
   }
 
   #restartAll(): void {
-    this.#pauseMsMax = PAUSE_MS_MAX.usual;
+    this.#pauses.enforce();
     for (const node of this.#random.shuffle([...this.#cluster.nodes])) {
       const { life } = node;
       this.#until(() => this.#unreadiness());

@@ -102,7 +102,7 @@ export class Network {
   /** The node of a restored cluster that has taken over the address of this network's node with the same ID. */
   successor: { readonly network: Network; readonly id: NodeId } | null = null;
   /** Observes every body that a node sends. */
-  onSend: ((from: NodeId, body: Uint8Array) => void) | null = null;
+  onSend: ((from: NodeId, body: Uint8Array, to: NodeId) => void) | null = null;
   readonly #events: EventQueue;
   readonly #random: Prng;
   #options: NetworkOptions;
@@ -390,7 +390,7 @@ export class Network {
     from.process.called();
     const link = from.links.get(to);
     this.#tally.add("bodies sent");
-    this.onSend?.(from.id, body);
+    this.onSend?.(from.id, body, to);
     if (link === undefined) return this.#dropped(from.id, to, body);
     if (link.broken) {
       this.#dropped(from.id, to, body);

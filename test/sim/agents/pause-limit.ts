@@ -1,0 +1,76 @@
+/** Checks how long an application waits during a single fault. Only an observed cause allows a longer pause. */
+import type { GroupId, NodeId } from "../../../src/base/ids.ts";
+import { decodePeerBody } from "../../../src/wire/peer-codec.ts";
+import type { SimCluster } from "../disaster/sim-cluster.ts";
+import type { SimNode } from "../sim-node.ts";
+import { NotAlive } from "../simulation.ts";
+import type { Swarm } from "../swarm.ts";
+
+/** The longest pause that one fault may cause: usually, and if a group needs an election. */
+const PAUSE_MS_MAX = { usual: 500, election: 1_500 };
+
+/** Matches the description of a wait for a subscription or a message. */
+const SUBSCRIBER_WAIT = / for (p?subscribe|the message) /;
+
+export class PauseLimit {
+  readonly #cluster: SimCluster;
+  readonly #swarm: Swarm;
+  /** The target of each handover that has been sent, until a leader of that group sends a heartbeat or an entry. */
+  readonly #successors = new Map<GroupId, NodeId>();
+  #limitMs = Infinity;
+  #silentNode: NodeId | null = null;
+  /** The number of groups, and when it last grew. */
+  #newest = { groups: 0, atMs: 0 };
+
+  constructor(cluster: SimCluster, swarm: Swarm) {
+    this.#cluster = cluster;
+    this.#swarm = swarm;
+    if (swarm.agents === "single")
+      cluster.network.onSend = (_, body, to) => this.#observe(body, to);
+  }
+
+  /** Limits all pauses from now on. `silent` is a node that is about to stop answering its peers. */
+  enforce(silent: SimNode | null = null): void {
+    this.#limitMs = PAUSE_MS_MAX.usual;
+    if (silent === null) return;
+    this.#silentNode = silent.id;
+    const leads = silent.core?.replica.groups.some(({ isLeader }) => isLeader) === true;
+    const isSuccessor = [...this.#successors.values()].includes(silent.id);
+    // A slot move or a new group can make the node a leader at this very moment.
+    if (leads || isSuccessor || this.#swarm.moves) this.#limitMs = PAUSE_MS_MAX.election;
+  }
+
+  /** Call this when the silent node answers again. A later handover to it needs no election. */
+  endSilence(): void {
+    this.#cluster.network.onSend = null;
+  }
+
+  check(ms: number, what: () => string): void {
+    const { nowMs } = this.#cluster.events;
+    const groups = Math.max(...this.#cluster.nodes.map(({ core }) => core?.groups.length ?? 0));
+    if (groups > this.#newest.groups) this.#newest = { groups, atMs: nowMs };
+    if (ms <= this.#limitMs) return;
+    // Without a local replica, a subscriber waits for a new group's first election, and for one lease period if the
+    // source of a group's events is silent.
+    const hasNewGroup = nowMs - this.#newest.atMs < PAUSE_MS_MAX.election;
+    const isFeedSlow =
+      (this.#silentNode !== null && SUBSCRIBER_WAIT.test(what())) ||
+      (hasNewGroup && / for p?subscribe /.test(what()));
+    if (this.#swarm.placement !== "off" && isFeedSlow && ms <= PAUSE_MS_MAX.election) return;
+    throw new NotAlive(`a pause is at most ${this.#limitMs} ms: ${Math.round(ms)} ms of ${what()}`);
+  }
+
+  #observe(body: Uint8Array, to: NodeId): void {
+    const messages = decodePeerBody(body);
+    if (typeof messages === "string") throw new Error(messages);
+    for (const sent of messages) {
+      if (sent.kind !== "paxos") continue;
+      const { group, message } = sent;
+      if (message.kind === "heartbeat" || message.kind === "accept") this.#successors.delete(group);
+      if (message.kind !== "handover") continue;
+      this.#successors.set(group, to);
+      // The leader has not noticed the fault yet.
+      if (to === this.#silentNode) this.#limitMs = PAUSE_MS_MAX.election;
+    }
+  }
+}
