@@ -1,5 +1,4 @@
 /** Follows "An entry cannot be applied" in `docs/backup.md`, with a build in which creating one key throws [R4]. */
-// runner: release
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import * as assert from "uvu/assert";

@@ -1,5 +1,4 @@
 /** Mistakes around a restore that only real data directories can show. */
-// runner: release
 import { join } from "node:path";
 import * as assert from "uvu/assert";
 import { readDirectories } from "../../src/cli/backup/read-directories.ts";

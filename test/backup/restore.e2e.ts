@@ -1,5 +1,4 @@
 /** Loses a cluster under load, and recovers it from a backup and from one survivor. PostgreSQL checks the tokens. */
-// runner: release
 // runner: timed (uses short leases under load)
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

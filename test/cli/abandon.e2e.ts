@@ -1,5 +1,4 @@
 /** Tests recovery from a lost group: a partial backup and its restore, and `paxlock abandon`. */
-// runner: release
 import { join } from "node:path";
 import * as assert from "uvu/assert";
 import { groupOfKey } from "../../src/base/hash-slot.ts";

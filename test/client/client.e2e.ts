@@ -2,7 +2,6 @@
  * Tests the client with real nodes: every lock mode, queue order, and failover. When the connected node is
  * killed, the client must keep its locks and queue positions.
  */
-// runner: release
 // runner: timed-light (uses short leases)
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";

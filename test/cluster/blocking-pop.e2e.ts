@@ -1,5 +1,4 @@
 /** Blocking pops on three real nodes: order, leader failure and cancelled waits. */
-// runner: release
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { untilBlocked } from "../support/lock-queue.ts";

@@ -1,5 +1,4 @@
 /** The steps of "Replicas differ" in `docs/operations.md`, with real processes and a planted determinism bug. */
-// runner: release
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import * as assert from "uvu/assert";

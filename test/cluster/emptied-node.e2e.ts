@@ -1,5 +1,4 @@
 /** A node that restarts with an empty data directory and unchanged options must not serve. */
-// runner: release
 import { cpSync, existsSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import * as assert from "uvu/assert";

@@ -2,7 +2,6 @@
  * Clients send a request to a frozen node, time out, disconnect and continue on another node. The stale
  * requests must not affect their locks when the frozen node resumes.
  */
-// runner: release
 // runner: timed-light (delays requests relative to timeouts)
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";

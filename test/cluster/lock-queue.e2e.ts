@@ -1,5 +1,4 @@
 /** Lock queues on three real nodes: grant order, no lost waiters, and sessions that move between nodes. */
-// runner: release
 // runner: timed-light (uses short leases)
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";

@@ -1,5 +1,4 @@
 /** When a change of users or tenants takes effect: at the node that replies, and for commands that are blocked. */
-// runner: release
 import * as assert from "uvu/assert";
 import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";

@@ -1,5 +1,4 @@
 /** Handovers, graceful stops and removals answer every request that they run. */
-// runner: release
 import { once } from "node:events";
 import { connect } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";

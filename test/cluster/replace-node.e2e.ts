@@ -2,7 +2,6 @@
  * Follows the procedure in `docs/operations.md` for a node that is lost with its disk. An empty node with a new
  * id catches up while the others serve, becomes a voter, and replaces the old node.
  */
-// runner: release
 import { rmSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";

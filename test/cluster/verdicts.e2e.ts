@@ -1,5 +1,4 @@
 /** A node that was rolled back, removed or replaced stores that fact, exits, and refuses every later start. */
-// runner: release
 import { cpSync, existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import * as assert from "uvu/assert";

@@ -1,5 +1,4 @@
 /** Real nodes lose no event silently: at the first start, with a wrong URL and on a full disk. */
-// runner: release
 import { execFileSync } from "node:child_process";
 import { mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,5 +1,4 @@
 /** LMDB data directories either migrate completely, however the first start is interrupted, or are rejected. */
-// runner: release
 import { execFileSync } from "node:child_process";
 import fs, { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";

@@ -2,7 +2,6 @@
  * The newest earlier release and this build run in one cluster while slots move under load. Every replica applies each
  * entry and builds each packet itself, so a change without a feature level must leave their states identical.
  */
-// runner: release
 // runner: slow
 // runner: online (installs the packages of an earlier release)
 import { cpSync } from "node:fs";

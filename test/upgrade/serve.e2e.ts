@@ -2,7 +2,6 @@
  * Runs real nodes on data directories of earlier releases (see `old-folders.e2e.ts`). Locks keep their holders,
  * tokens keep increasing, and a cluster enables new features once all its nodes support them.
  */
-// runner: release
 // runner: slow
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";

@@ -1,5 +1,4 @@
 /** Half of all hash slots move to another group and back, on three nodes, while clients of every kind are active. */
-// runner: release
 // runner: timed (needs both cores)
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";

@@ -1,5 +1,4 @@
 /** Added groups and moves survive a restart of all nodes, and reach a node that joins later. */
-// runner: release
 // runner: timed (needs both cores)
 import * as assert from "uvu/assert";
 import { fillLocks, lockKey, uniqueOwner } from "../../../bench/fill.ts";
