@@ -398,8 +398,9 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
       if (routes.hasMoved) this.#host.lookUpInAllGroups(this);
       else this.elementLost();
     } else if (this.deadlineTick - requestTicks <= tick) {
-      // Only the group of the first key was asked. The other locks may have been granted, and then moved.
-      const mayHoldLocks = routes.hasMoved && (this.#keys?.length ?? 1) > 1;
+      // Only the group of the first key was asked. The other locks may have been granted, and then moved,
+      // even if this node knows of no move yet.
+      const mayHoldLocks = (this.#keys?.length ?? 1) > 1;
       if (mayHoldLocks && this.#state.kind === "queued") this.withdraw(null);
       else this.#answer(null);
     } else if (this.#state.kind === "queued") {

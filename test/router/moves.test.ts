@@ -271,35 +271,46 @@ suite("router/moves", (test) => {
     assert.is(groupOf(node, "f"), 1);
   });
 
-  test("a wait for several locks that times out releases a moved lock whose grant it has missed", () => {
-    const world = ClusterWorld.ready();
-    const leaders = [world.leader(0), world.leader(1)];
-    const node = present(
-      world.up.find((each) => !leaders.includes(each)),
-      "one node leads neither group",
-    );
-    const other = world.leader(0);
-    const client = new LockClient(node);
-    world.answered(ask(client, acquire("b", "me", { ttlMs: 600_000 })));
-    world.answered(ask(client, acquire("f", "holder", { ttlMs: 600_000 })));
-    const all = ask(client, acquireAll(["b", "f"], "me", { waitMs: 500, ttlMs: 600_000 }));
-    world.pass(100);
+  for (const end of ["times out", "is cancelled", "loses its client"])
+    for (const knowsMove of [true, false])
+      test(`a wait for several locks that ${end} releases a moved lock whose grant it has missed, ${knowsMove ? "after" : "before"} its node learns of the first move`, () => {
+        const world = ClusterWorld.ready();
+        const leaders = [world.leader(0), world.leader(1)];
+        const node = present(
+          world.up.find((each) => !leaders.includes(each)),
+          "one node leads neither group",
+        );
+        const other = world.leader(0);
+        const client = new LockClient(node);
+        world.answered(ask(client, acquire("b", "me", { ttlMs: 600_000 })));
+        world.answered(ask(client, acquire("f", "holder", { ttlMs: 600_000 })));
+        const all = ask(client, acquireAll(["b", "f"], "me", { waitMs: 500, ttlMs: 600_000 }));
+        world.pass(100);
 
-    world.cut(node.id);
-    world.answered(send(other, release("f", "holder")));
-    const { text } = slotsOf("f");
-    const wish = { subject: "some", slots: text, counted: text, to: { group: 1 } };
-    world.answered(other.write(0, changeMapOperation({ kind: "move", ...wish })));
-    world.until("the lock has moved", () => groupOf(other, "f") === 1);
-    world.pass(500);
-    assert.is(world.answered(send(other, get("f"))), "me");
-    world.heal();
+        world.cut(node.id);
+        world.answered(send(other, release("f", "holder")));
+        const { text } = slotsOf("f");
+        const wish = { subject: "some", slots: text, counted: text, to: { group: 1 } };
+        world.answered(other.write(0, changeMapOperation({ kind: "move", ...wish })));
+        world.until("the lock has moved", () => groupOf(other, "f") === 1);
+        world.pass(500);
+        assert.is(world.answered(send(other, get("f"))), "me");
+        const { routes, locks } = node.core;
+        const refresh = routes.refresh.bind(routes);
+        if (!knowsMove) routes.refresh = () => undefined;
+        world.heal();
+        if (end === "is cancelled") all.request?.interrupt(null);
+        if (end === "loses its client") locks.sessions.close(client.session);
+        else assert.is(world.answered(all), null);
+        world.pass(1_000);
+        assert.is(routes.hasMoved, knowsMove);
 
-    assert.is(world.answered(all), null);
-    world.pass(1_000);
-    assert.is(world.answered(send(node, get("b"))), "me", "the earlier lock stays");
-    assert.is(world.answered(send(node, get("f"))), null, "the moved lock is free");
-  });
+        routes.refresh = refresh;
+        refresh();
+        world.pass(1_000);
+        assert.is(world.answered(send(node, get("b"))), "me", "the earlier lock stays");
+        assert.is(world.answered(send(node, get("f"))), null, "the moved lock is free");
+      });
 
   test("a DBSIZE sent from the reply callback of a slot move step counts the keys that have just left the group", () => {
     const world = ClusterWorld.ready({ nodes: 1 });
