@@ -238,6 +238,8 @@ export const FEATURES = {
   forwardBatches: 15,
 
   // Level 16.
+  /** A part of a batch of renewals runs although its group has the receipt of another part. */
+  batchReceipts: 16,
   /** A blocked request of an agent's stream has a name, so that it can continue on another node. */
   namedWaits: 16,
 } as const;

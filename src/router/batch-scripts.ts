@@ -3,7 +3,7 @@
  *
  * Redisson's watchdog renews 100 locks per script, one script after another. Tying the slots of each batch would delay
  * the last batches until their locks expire, and would in time pull every slot into one group. A listed script treats
- * each lock independently and is idempotent, so it needs no atomicity across locks.
+ * each lock independently, so it needs no atomicity across locks.
  *
  *     KEYS    the keys of lock 1, the keys of lock 2, …
  *     ARGV    the lease, the arguments of lock 1, the arguments of lock 2, …

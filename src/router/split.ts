@@ -9,7 +9,7 @@ import { firstError, mergeOk, mergeSum } from "../commands/plans.ts";
 import type { EvalOperation, KeysOperation, Operation } from "../machine/operation.ts";
 import { groupBy } from "../base/group-by.ts";
 import { batchItemsOf, batchOf } from "./batch-scripts.ts";
-import type { ClientContext, RoutedSink } from "./lane.ts";
+import type { RoutedSink } from "./lane.ts";
 
 type Splittable = KeysOperation | EvalOperation;
 
@@ -40,8 +40,6 @@ export function split(
       ? mergeOk(replies)
       : mergeSum(replies);
   };
-  // A batch of renewals is idempotent. Without a name it runs again, however another node has split it.
-  const context = operation.kind === "eval" ? withoutName(sink.context) : sink.context;
   return [...byGroup.values()].map((entries) => {
     const own = entries.map(([, item]) => item);
     return {
@@ -50,7 +48,7 @@ export function split(
           ? batchOf(operation, own)
           : { ...operation, keys: own.flatMap(({ keys }) => keys) },
       sink: {
-        context,
+        context: sink.context,
         resolve: (reply: Reply) => {
           if (Array.isArray(reply)) {
             for (const [at, [index]] of entries.entries())
@@ -61,18 +59,4 @@ export function split(
       },
     };
   });
-}
-
-function withoutName(context: ClientContext | undefined): ClientContext | undefined {
-  if ((context?.name ?? null) === null) return context;
-  const { client, lane, witness = null, trace = null } = context as ClientContext;
-  return {
-    client,
-    lane,
-    witness,
-    trace,
-    get isAbandoned() {
-      return context?.isAbandoned === true;
-    },
-  };
 }

@@ -60,6 +60,34 @@ suite("router/batch-scripts", (test) => {
     assert.not.ok(hasMoved(world));
   });
 
+  test("[S1] a late copy of a named batch renews nothing, and gets the replies of all parts", () => {
+    const world = ClusterWorld.ready({ scripts });
+    // The first entries raise the feature level.
+    run(world, LOCK, "a b", "1 A B");
+    const { core } = world.node(1);
+    const id = {
+      user: "default",
+      stream: "0123456789abcdef",
+      offset: 1,
+      stamp: core.stamps.nowMs(),
+    };
+    // The copies differ in their lease, so that the reply shows which one has run.
+    const send = (leaseMs: string, isResent: boolean) => {
+      const call = { db: 0, sha: LOCK, body: "", keys: ["a", "b"], args: [leaseMs, "A", "B"] };
+      const operation = evalOperation({ ...call, readOnly: false, access: undefined });
+      const name = { ...id, isResent, releaseAfter: 0, releaseThrough: 0 };
+      const answer = new Answer();
+      core.router.send(core.routes.groupOfOperation(operation), operation, "write", {
+        context: { name },
+        resolve: (reply) => answer.resolve(reply),
+      });
+      return world.answered(answer);
+    };
+
+    assert.equal(send("500", true), ["a: 500 A", "b: 500 B"]);
+    assert.equal(send("7", false), ["a: 500 A", "b: 500 B"]);
+  });
+
   test("a batch whose script no group has is rejected with NOSCRIPT", () => {
     const world = ClusterWorld.ready({ scripts });
 

@@ -3,6 +3,7 @@ import type { CommandName } from "../../base/command-name.ts";
 import { RECEIPT_STAMP_AHEAD_MS_MAX } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
 import * as errors from "../error-replies.ts";
+import { FEATURES } from "../feature-level.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { isOwner } from "../moves/guard.ts";
 import type { Operation } from "../operation.ts";
@@ -85,11 +86,11 @@ function writeOnce(keyspace: Keyspace, operation: Operation, name: CommandName, 
 }
 
 /**
- * Returns the reply if a copy of the command has run, and otherwise undefined. A DEL may have been split by group, so it
- * can have one receipt for each part. Two nodes may split it differently.
+ * Returns the reply if a copy of the command has run, and otherwise undefined. A DEL or a batch of renewals may have been
+ * split by group, so it can have one receipt for each part. Two nodes may split it differently.
  */
 function replyOfCopy(
-  { nowMs }: Keyspace,
+  { nowMs, level }: Keyspace,
   known: readonly Receipt[],
   copy: { readonly operation: Operation; readonly offset: number; readonly marks: KeyMarks },
 ): Reply | undefined {
@@ -104,7 +105,8 @@ function replyOfCopy(
     if (same.reply === undefined) return errors.ANSWER_NOT_KEPT;
     return afterDelay(operation, same.reply, nowMs - same.ranMs);
   }
-  if (operation.kind !== "delete") return errors.RESEND_UNKNOWN;
+  const mayBeBatch = operation.kind === "eval" && marks !== "" && level >= FEATURES.batchReceipts;
+  if (operation.kind !== "delete" && !mayBeBatch) return errors.RESEND_UNKNOWN;
   const slots = slotsOfMarks(marks);
   const overlaps = parts.some((part) => someSlot(part.marks, (slot) => slots.has(slot)));
   return overlaps ? errors.RESEND_UNKNOWN : undefined;
