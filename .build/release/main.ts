@@ -1,21 +1,43 @@
-/** `npm run release`: checks, tests and packs the current commit. It publishes nothing. */
+/** `npm run release [-- STAGE…]`: checks, tests and packs the current commit, or runs some stages. It publishes nothing. */
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { delimiter, resolve } from "node:path";
 import { missingPrograms } from "../../test/support/programs.ts";
-import { RECORDED } from "../../test/support/runner/inputs.ts";
 import { UPGRADED_RELEASES } from "../../test/upgrade/released-build.ts";
 import { releaseProblems } from "./checks.ts";
-import { run, runStages } from "./stages.ts";
+import { runStages, succeeds } from "./stages.ts";
 import { buildTarballs, tryTarballs } from "./tarballs.ts";
 
-const STAGES = { ci: ".ci/run", release: "npm run test:release", clients: "npm run test:clients" };
+const RUNNER = "node --import tsx test/support/run.ts";
 
-/** The last stage needs these programs, which `.ci/run` does not install. */
+/** Each stage must take less than 90 minutes on two cores. The first one installs the tools of the others. */
+const STAGES = new Map([
+  ["ci", ".ci/run"],
+  ["processes-1", `${RUNNER} release --shard=1/2 .e2e.ts`],
+  ["processes-2", `${RUNNER} release --shard=2/2 .e2e.ts`],
+  ["planted-bugs", `${RUNNER} release .long.ts`],
+  ["new-seeds", "bash .build/release/new-seeds.sh"],
+  ["newer-nodes", "npm run build && bash .build/release/newer-nodes.sh"],
+  ["libraries-1", `${RUNNER} clients --shard=1/2`],
+  ["libraries-2", `${RUNNER} clients --shard=2/2`],
+]);
+
+/** The library tests need these programs, which `.ci/run` does not install. */
 const TOOLCHAINS = ["cargo", "php"] as const;
 
-const SOURCES = [".", ...RECORDED.map((path) => `:!${path}`)];
+/** The library tests rewrite the excluded files. */
+const SOURCES = [".", ":!test/libraries/results.tsv", ":!docs/reference/libraries.md"];
+const PRODUCT = [
+  ".",
+  ":!test",
+  ":!bench",
+  ":!docs",
+  ":!*.md",
+  ":!.ci",
+  ":!.github",
+  ":!.build/release",
+];
 
 function git(...args: readonly string[]): string[] {
   return execFileSync("git", args, { encoding: "utf8" }).split("\n").filter(Boolean);
@@ -24,8 +46,8 @@ function git(...args: readonly string[]): string[] {
 const changed = (paths: readonly string[]): string[] =>
   git("status", "--porcelain", "--", ...paths).map((line) => line.slice(3));
 
-function sourceId(): string {
-  const files = [...git("ls-files", "--stage", "--", ...SOURCES), ...changed(SOURCES)];
+function digestOf(paths: readonly string[]): string {
+  const files = [...git("ls-files", "--stage", "--", ...paths), ...changed(paths)];
   return createHash("sha256").update(files.join("\n")).digest("hex").slice(0, 16);
 }
 
@@ -33,9 +55,10 @@ function versionIn(path: string): string {
   return (JSON.parse(readFileSync(path, "utf8")) as { version: string }).version;
 }
 
-async function release(): Promise<void> {
-  if (process.argv.length > 2)
-    throw new Error("it takes no arguments; see .github/CONTRIBUTING.md");
+async function release(selected: readonly string[]): Promise<void> {
+  const unknown = selected.find((name) => !STAGES.has(name));
+  if (unknown !== undefined)
+    throw new Error(`${unknown} is not a stage; choose from ${[...STAGES.keys()].join(", ")}`);
   const version = versionIn("package.json");
   const tags = git("tag", "--list", "v[0-9]*").map((tag) => tag.slice(1));
   const problems = releaseProblems({
@@ -54,8 +77,15 @@ async function release(): Promise<void> {
   // They also use its Node for servers and simulations. The planted bugs would otherwise take twice as long.
   const newestNode = resolve(`.tmp/node-26/node_modules/node-linux-${process.arch}/bin/node`);
   Object.assign(process.env, { SERVER_NODE: newestNode, SIMULATOR_NODE: newestNode });
-  const repeated = runStages(STAGES, `.tmp/release/results-${version}`, sourceId);
-  run("npm run --silent docs");
+  const runs = runStages(
+    new Map([...STAGES].filter(([name]) => selected.length === 0 || selected.includes(name))),
+    `.tmp/release/stages-${version}.json`,
+    () => ({ product: digestOf(PRODUCT), checkout: digestOf(SOURCES) }),
+  );
+  console.table(runs, ["stage", "passed", "seconds", "product"]);
+  if (selected.length > 0) return;
+
+  if (!succeeds("npm run --silent docs")) throw new Error("npm run docs failed");
   const results = changed(["."]);
   if (results.length > 0)
     throw new Error(
@@ -65,11 +95,6 @@ async function release(): Promise<void> {
   const directory = `.tmp/release/${version}`;
   const tarballs = buildTarballs(version, directory);
   await tryTarballs(tarballs);
-  console.log(
-    repeated.length === 0
-      ? "No test file needed a second run."
-      : ["These needed a second run:", ...repeated].join("\n  "),
-  );
   console.log(
     [
       `Paxlock ${version} is ready in ${directory}. To publish it:`,
@@ -81,7 +106,7 @@ async function release(): Promise<void> {
 }
 
 try {
-  await release();
+  await release(process.argv.slice(2));
 } catch (thrown) {
   console.error(`release: ${thrown instanceof Error ? thrown.message : String(thrown)}`);
   process.exitCode = 1;

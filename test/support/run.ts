@@ -14,7 +14,6 @@ import { MODES, planOf } from "./runner/plan.ts";
 import { missingPrerequisite } from "./runner/prerequisites.ts";
 import { killAllGroups } from "./runner/process-group.ts";
 import { progress } from "./runner/progress.ts";
-import { resume } from "./runner/resume.ts";
 import { schedule } from "./runner/schedule.ts";
 import { shardOf } from "./runner/shard.ts";
 import { bundles, removeWorkspace } from "./runner/workspace.ts";
@@ -30,7 +29,7 @@ async function main(): Promise<void> {
     progress.total.fail(`${given} is unknown: give one of ${MODES.join(", ")}`);
     return;
   }
-  const plan = resume(shardOf(planOf(mode, patterns), values.shard));
+  const plan = shardOf(planOf(mode, patterns), values.shard);
   const missing = missingPrerequisite(plan);
   if (missing !== null) {
     progress.total.fail(missing);

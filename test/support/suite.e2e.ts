@@ -236,17 +236,6 @@ suite(
       assert.match(output, "skipped: the history lacks a commit");
     });
 
-    test("a release repeats only the file that failed, and still counts the other one", () =>
-      withTemporaryDirectory(async (directory) => {
-        const args = [runner, "unit", fixture("passes"), fixture("fails")];
-        const env = { RELEASE_JOURNAL: `${directory}/journal` };
-        const [first, second] = [await node(args, env), await node(args, env)];
-
-        assert.match(first.output, "passes.ts");
-        assert.not.match(second.output, "passes.ts");
-        assert.equal([second.code, second.lastLine], [1, first.lastLine], second.output);
-      }));
-
     test("an unknown mode is a failure", async () => {
       assert.is((await node([runner, "unitt"])).lastLine, "0 passed, 1 failed");
     });

@@ -1,4 +1,4 @@
-/** What stops a release, and where a failed one resumes. */
+/** What stops a release, and which stages it repeats. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import * as assert from "uvu/assert";
@@ -35,18 +35,29 @@ suite("release", (test) => {
     }
   });
 
-  test("a release resumes at the failed stage, unless the sources have changed", () =>
+  test("a failed stage needs a fix, and only a change of the product repeats the passed stages", () =>
     withTemporaryDirectory((directory) => {
       const [log, fixed] = [join(directory, "log"), join(directory, "fixed")];
       const stages = { a: `printf a >>'${log}'`, b: `printf b >>'${log}'; test -e '${fixed}'` };
       const ran = () => readFileSync(log, "utf8");
+      const release = (product: string, checkout: () => string) =>
+        runStages(new Map(Object.entries(stages)), join(directory, "results"), () => ({
+          product,
+          checkout: checkout(),
+        }));
 
-      assert.throws(() => runStages(stages, directory, () => "one"), /failed/);
+      assert.throws(() => release("one", () => "flaky test"), /stage b failed/);
       writeFileSync(fixed, "");
-      runStages(stages, directory, () => "one");
+      assert.throws(() => release("one", () => "flaky test"), /already failed/);
+      assert.is(ran(), "ab");
+      const runs = release("one", () => "fixed test");
       assert.is(ran(), "abb");
-      runStages(stages, directory, () => "two");
+      assert.equal(
+        runs.map(({ passed }) => passed),
+        [true, false, true],
+      );
+      release("two", () => "fixed product");
       assert.is(ran(), "abbab");
-      assert.throws(() => runStages(stages, directory, ran), /changed during/);
+      assert.throws(() => release("three", ran), /changed during/);
     }));
 });

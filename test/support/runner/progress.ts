@@ -14,7 +14,6 @@ const SILENCE_MS = 30_000;
 
 class Progress {
   readonly total = new Tally();
-  onEnd: ((title: string, tally: Tally) => void) | null = null;
   readonly #startedMs = performance.now();
   readonly #running = new Map<string, Part>();
   /** The sum of the elapsed times of the files in each directory of `test`, and of the other steps. */
@@ -70,7 +69,6 @@ class Progress {
       console.log(output().trimEnd());
       for (const failure of tally.failures) console.log(`      ${failure}`);
     }
-    this.onEnd?.(title, tally);
     this.total.passed += tally.passed;
     this.total.failed += tally.failed;
     this.total.skipped += tally.skipped;
