@@ -31,11 +31,11 @@ async function install(cache: string): Promise<void> {
 const hiredis = { library: "hiredis", version: "1.5.0", mode: "one address" } as const;
 const passed = sumOf(/^passed: (\d+)$/gm);
 
-function contention(leadersDie: boolean): LibraryRun {
+function contention(): LibraryRun {
   return {
     ...hiredis,
     what: "contention",
-    leadersDie,
+    leadersDie: true,
     command: ({ cache, ports, scratch }) => ({
       command: `${cache}/contention`,
       args: [scratch, String(ports[0])],
@@ -55,7 +55,6 @@ language({
       command: ({ cache, ports }) => ({ command: `${cache}/walk`, args: [String(ports[0])] }),
       passed,
     },
-    contention(false),
-    contention(true),
+    contention(),
   ],
 });

@@ -171,15 +171,14 @@ function walk(library: Library, mode: Mode): LibraryRun {
   };
 }
 
-function contention(library: Library, mode: Mode, leadersDie: boolean): LibraryRun {
-  const flags = leadersDie ? ["-leaders-die"] : [];
+function contention(library: Library, mode: Mode): LibraryRun {
   return {
     library,
     version: versionOf(library),
     mode,
     what: "contention",
-    leadersDie,
-    command: ours(library, mode, ({ scratch }) => ["-contend", scratch, ...flags]),
+    leadersDie: true,
+    command: ours(library, mode, ({ scratch }) => ["-contend", scratch]),
     passed: sumOf(/^(\d+) turns/gm),
   };
 }
@@ -211,14 +210,11 @@ language({
     walk("redsync", "one address"),
     ...withMinoritiesDown(walk("redsync", "Redlock")),
     walk("rueidislock", "one address"),
-    ...[false, true].flatMap((leadersDie) =>
-      (["redislock", "redsync", "rueidislock"] as const).map((library) =>
-        contention(library, "one address", leadersDie),
-      ),
+    ...(["redislock", "redsync", "rueidislock", "go-redis"] as const).map((library) =>
+      contention(library, "one address"),
     ),
-    contention("go-redis", "one address", true),
-    contention("redislock", "Sentinel", true),
-    contention("redislock", "cluster", true),
-    contention("redsync", "Redlock", true),
+    contention("redislock", "Sentinel"),
+    contention("redislock", "cluster"),
+    contention("redsync", "Redlock"),
   ],
 });

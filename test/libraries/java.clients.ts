@@ -83,17 +83,13 @@ function walk(library: Library, mode: Mode = "one address"): LibraryRun {
   };
 }
 
-function contention(
-  library: keyof typeof CONTENDED,
-  leadersDie: boolean,
-  mode: Mode = "one address",
-): LibraryRun {
+function contention(library: keyof typeof CONTENDED, mode: Mode = "one address"): LibraryRun {
   return {
     library,
     version: versionOf(library),
     mode,
     what: "contention",
-    leadersDie,
+    leadersDie: true,
     command: program(library, mode === "Redlock" ? "RedissonRedLock" : CONTENDED[library], mode),
     passed: sumOf(/^(\d+) turns$/gm),
   };
@@ -113,25 +109,25 @@ language({
     walk("Jedis"),
     walk("Lettuce"),
     ...["lock", "fair lock", "read-write lock"].map(redissonFencing),
-    contention("Redisson", false),
-    contention("Redisson", true),
-    contention("Redisson", true, "Sentinel"),
-    contention("Redisson", true, "cluster"),
+    contention("Redisson"),
+    contention("Redisson", "Sentinel"),
+    contention("Redisson", "cluster"),
     {
-      ...contention("Redisson", false),
+      ...contention("Redisson"),
+      leadersDie: false,
       what: "contention, while the cluster scales from 3 to 6 to 3 nodes",
       scales: "out and in",
     },
     {
-      ...contention("Redisson", false),
+      ...contention("Redisson"),
+      leadersDie: false,
       what: "contention on both sides, while the cluster grows to 6 nodes and splits",
       scales: "out and split",
     },
-    contention("Spring Integration", false),
-    contention("Spring Integration", true),
-    contention("ShedLock", true),
-    contention("Jedis", true),
-    contention("Lettuce", true),
-    contention("Redisson", true, "Redlock"),
+    contention("Spring Integration"),
+    contention("ShedLock"),
+    contention("Jedis"),
+    contention("Lettuce"),
+    contention("Redisson", "Redlock"),
   ],
 });

@@ -3,7 +3,7 @@
  * into a git-ignored cache. The file runs the libraries' own tests, or our programs, against three nodes, both
  * without faults and while leaders are killed. Each run is one test and one row in `results.tsv`.
  */
-import { mkdir } from "node:fs/promises";
+import { mkdir, writeFile } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
@@ -42,7 +42,7 @@ export interface LibraryRun {
   readonly mode: Mode;
   /** The title in the results table, such as `its own tests of locks`, `a user's walk` or `contention`. */
   readonly what: string;
-  /** A leader is killed every few seconds, and started again. */
+  /** A leader is killed every few seconds, and started again. The file `leaders-die` in `scratch` precedes the first kill. */
   readonly leadersDie?: boolean;
   /** The program runs repeatedly while the cluster grows to six nodes, and then shrinks or splits. Only for `one address`. */
   readonly scales?: "out and in" | "out and split";
@@ -179,7 +179,7 @@ async function runProgram(run: LibraryRun, cluster: PaxlockCluster, place: Place
     await program.end("SIGKILL");
     throw thrown;
   });
-  const killing = run.leadersDie === true ? killLeaders(cluster, program) : null;
+  const killing = run.leadersDie === true ? killLeaders(cluster, program, place) : null;
   await program.waitForExit(LIMIT_MS);
   const killed = await killing;
   const passed = await passedOf(run, program);
@@ -250,7 +250,11 @@ async function isServedByFirst(cluster: PaxlockCluster, count: number): Promise<
 }
 
 /** Kills the leader every few seconds for as long as the program runs, and starts it again. */
-async function killLeaders(cluster: PaxlockCluster, program: ManagedProcess): Promise<number> {
+async function killLeaders(
+  cluster: PaxlockCluster,
+  program: ManagedProcess,
+  { scratch }: Place,
+): Promise<number> {
   for (let killed = 0; ; killed += 1) {
     await Promise.race([sleep(KILL_EVERY_MS), program.exited]);
     if (program.exit !== null) return killed;
@@ -258,6 +262,7 @@ async function killLeaders(cluster: PaxlockCluster, program: ManagedProcess): Pr
     const leader = view?.groups[0]?.leader;
     // The leader id is 0 during an election.
     if (typeof leader !== "number" || leader === 0) continue;
+    await writeFile(`${scratch}/leaders-die`, "");
     await cluster.node(leader).kill();
     await sleep(500);
     await cluster.node(leader).restart();

@@ -69,10 +69,10 @@ function walk(library: string, installed: string, mode: Mode): LibraryRun {
 }
 
 /** Returns a library's contention test. `installed` is its name in `node_modules`, here or in the cache. */
-function contention(library: string, installed: string, mode: Mode, leadersDie = true): LibraryRun {
+function contention(library: string, installed: string, mode: Mode): LibraryRun {
   const version = installed === "redis-lock" ? REDIS_LOCK : versionOf(installed);
   return {
-    ...{ library, version, mode, what: "contention", leadersDie },
+    ...{ library, version, mode, what: "contention", leadersDie: true },
     command: ({ cache, ports, scratch }) => ({
       command: process.execPath,
       args: [
@@ -113,12 +113,10 @@ language({
     ]),
     ...withMinoritiesDown(walk("redlock", "redlock4", "Redlock")),
     ...withMinoritiesDown(walk("redlock", "redlock5", "Redlock")),
-    ...(["one address", "Redlock"] as const).flatMap((mode) =>
-      [false, true].flatMap((leadersDie) => [
-        contention("redlock", "redlock5", mode, leadersDie),
-        contention("redis-semaphore", "redis-semaphore", mode, leadersDie),
-      ]),
-    ),
+    ...(["one address", "Redlock"] as const).flatMap((mode) => [
+      contention("redlock", "redlock5", mode),
+      contention("redis-semaphore", "redis-semaphore", mode),
+    ]),
     ...["Mutex", "Semaphore", "MultiSemaphore"].map((kind) =>
       tokens("redis-semaphore", "redis-semaphore", kind, "one address"),
     ),

@@ -112,7 +112,6 @@ const TITLES = {
   walk: "a user's walk",
   reports: "takes the lock, and raises for dead servers",
   contention: "contention",
-  killing: "contention",
   keeping: "keeps its lock",
 } as const;
 
@@ -128,7 +127,7 @@ function programs(
     version: versionOf(library),
     mode,
     what: TITLES[task],
-    leadersDie: task === "killing" || task === "keeping",
+    leadersDie: task === "contention" || task === "keeping",
     command: ({ cache, ports, scratch }) => ({
       command: pythonOf(cache),
       args: [
@@ -154,20 +153,20 @@ language({
     testsOfRedisPy(2),
     testsOfRedisPy(3),
     testsOfPythonRedisLock(),
-    ...programs("redis", "one address", ["walk", "contention", "killing"]),
-    ...programs("redis", "Sentinel", ["walk", "killing"]),
-    ...programs("redis", "cluster", ["walk", "killing"]),
+    ...programs("redis", "one address", ["walk", "contention"]),
+    ...programs("redis", "Sentinel", ["walk", "contention"]),
+    ...programs("redis", "cluster", ["walk", "contention"]),
     ...programs("pottery", "one address", ["walk"]),
     ...programs("redlock-py", "one address", ["walk"]),
     ...programs("pottery", "Redlock", ["walk"]).flatMap(withMinoritiesDown),
-    ...programs("pottery", "Redlock", ["contention", "killing"]),
+    ...programs("pottery", "Redlock", ["contention"]),
     ...programs("redlock-py", "Redlock", ["walk"]).flatMap((run): LibraryRun[] => [
       run,
       { ...run, nodes: 5 },
     ]),
     ...programs("redlock-py", "Redlock", ["reports"]).flatMap(withMinoritiesDown).slice(1),
-    ...programs("redlock-py", "Redlock", ["killing"]),
+    ...programs("redlock-py", "Redlock", ["contention"]),
     ...programs("celery-redbeat", "one address", ["walk", "keeping"]),
-    ...programs("portalocker", "one address", ["walk", "killing"]),
+    ...programs("portalocker", "one address", ["walk", "contention"]),
   ],
 });

@@ -74,10 +74,8 @@ language({
     run("redis-rs", "walk"),
     run("deadpool-redis", "walk"),
     run("deadpool-redis", "contention", { leadersDie: true }),
-    ...[false, true].flatMap((leadersDie) => [
-      run("rslock", "contention", { leadersDie }),
-      run("rslock", "contention", { mode: "Redlock", leadersDie }),
-      run("redis-rs", "contention", { leadersDie }),
-    ]),
+    run("rslock", "contention", { leadersDie: true }),
+    run("rslock", "contention", { mode: "Redlock", leadersDie: true }),
+    run("redis-rs", "contention", { leadersDie: true }),
   ],
 });

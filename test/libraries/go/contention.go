@@ -32,10 +32,14 @@ type Contention struct {
 	place   Place
 	// folder has a file in it while a worker has the lock.
 	folder string
-	// leadersDie makes transient errors acceptable.
-	leadersDie bool
-	turns      atomic.Int64
-	errors     atomic.Int64
+	turns  atomic.Int64
+	errors atomic.Int64
+}
+
+// leadersDie reports whether the test has begun to kill leaders. No error is acceptable before that.
+func (contention *Contention) leadersDie() bool {
+	_, err := os.Stat(filepath.Join(contention.folder, "leaders-die"))
+	return err == nil
 }
 
 func (contention *Contention) run(ctx context.Context) {
@@ -67,7 +71,7 @@ func (contention *Contention) work(ctx context.Context, end time.Time) {
 		contention.turn(lock)
 		contention.untilDone(func() error {
 			err := lock.release(ctx)
-			if contention.leadersDie && errors.Is(err, errLost) {
+			if contention.leadersDie() && errors.Is(err, errLost) {
 				// A successful release is resent if its reply was lost.
 				return nil
 			}
@@ -111,7 +115,7 @@ func (contention *Contention) untilDone(do func() error) {
 // pass waits after an expected error, and ends the program on any other error.
 func (contention *Contention) pass(err error) {
 	for _, line := range strings.Split(err.Error(), "\n") {
-		if !contention.leadersDie || !passing.MatchString(line) {
+		if !contention.leadersDie() || !passing.MatchString(line) {
 			log.Fatalf("%T: %v", err, err)
 		}
 	}

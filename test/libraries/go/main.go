@@ -11,7 +11,6 @@ func main() {
 	library := flag.String("library", "", "go-redis, redislock, redsync or rueidislock")
 	mode := flag.String("mode", "one address", "or Redlock, Sentinel, cluster")
 	folder := flag.String("contend", "", "workers take turns, and create a file in this folder, instead of a walk")
-	leadersDie := flag.Bool("leaders-die", false, "errors that pass are none")
 	flag.Parse()
 	place := Place{mode: *mode}
 	for _, port := range flag.Args() {
@@ -23,6 +22,6 @@ func main() {
 		walk(ctx, *library, place)
 		return
 	}
-	contention := &Contention{library: *library, place: place, folder: *folder, leadersDie: *leadersDie}
+	contention := &Contention{library: *library, place: place, folder: *folder}
 	contention.run(ctx)
 }

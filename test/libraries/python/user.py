@@ -51,7 +51,7 @@ def main(lock_class):
     if what == "walk":
         walk(new_lock, ports)
     else:
-        contend(new_lock, os.path.join(folder, "held"), leaders_die=what == "killing")
+        contend(new_lock, folder)
 
 
 def walk(new_lock, ports):
@@ -109,9 +109,14 @@ def close_connections(ports):
                 client.client_kill_filter(_type=kind, skipme=True)
 
 
-def contend(new_lock, guard, leaders_die):
+def contend(new_lock, folder):
     """Workers contend for the lock. If the holder's file already exists, the lock was granted twice."""
     end = time.monotonic() + CONTENTION
+    guard = os.path.join(folder, "held")
+
+    def leaders_die():
+        """No error is acceptable before the first leader is killed."""
+        return os.path.exists(os.path.join(folder, "leaders-die"))
 
     def work():
         lock = new_lock(LEASE_IN_CONTENTION)
@@ -125,7 +130,7 @@ def contend(new_lock, guard, leaders_die):
                 time.sleep(0.003)
             os.remove(guard)
             # A release whose answer is lost is sent again, and finds the lock gone.
-            if patiently(lock.release) is False and not leaders_die:
+            if patiently(lock.release) is False and not leaders_die():
                 raise RuntimeError("the lock was lost before its lease ended")
             turns += 1
         return turns
@@ -139,7 +144,7 @@ def contend(new_lock, guard, leaders_die):
                 # pottery and redlock-py wrap the servers' errors in their own.
                 causes = getattr(error, "redis_errors", getattr(error, "errors", [error]))
                 passes = all(isinstance(cause, TRANSIENT) for cause in causes)
-                if not leaders_die or not passes or time.monotonic() > last:
+                if not leaders_die() or not passes or time.monotonic() > last:
                     raise
                 print("asks again after", repr(error), flush=True)
                 time.sleep(0.1)
