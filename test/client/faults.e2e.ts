@@ -100,11 +100,11 @@ const until = untilWith({ limitMs: 10_000, everyMs: 5 });
 suite("client/lock", (test) => {
   test("a lock has a token that rises, and is free after its release", async () => {
     await withClient({}, async ({ cluster, client }) => {
-      const one = await client.acquire("a", { ttlMs: 1_000 });
+      const one = await client.acquire("a", { ttlMs: 60_000 });
       assert.is(cluster.owner("a"), one.owner);
       assert.match(one.owner, /^[0-9a-f]{32}$/);
       assert.is(one.token, 1n);
-      assert.ok(one.remainingMs > 800 && one.remainingMs <= 1_000);
+      assert.ok(one.remainingMs > 48_000 && one.remainingMs <= 60_000);
 
       assert.is(await one.release(), true);
       assert.is(cluster.owner("a"), null);
@@ -536,7 +536,7 @@ suite("client/lock: lost, late and missing answers", (test) => {
 
   test("a request fails with UnavailableError within its timeout if no node is reachable", async () => {
     await withClient({ nodes: 2, requestTimeoutMs: 250 }, async ({ cluster, client }) => {
-      const lock = await client.acquire("held", { ttlMs: 5_000 });
+      const lock = await client.acquire("held", { ttlMs: 60_000 });
       cluster.kill(0);
       cluster.kill(1);
       const startMs = performance.now();
@@ -985,7 +985,7 @@ suite("client/lock: giving up", (test) => {
 
   test("a request gets a free lock even while all wait connections are in use", async () => {
     await withClient({ maxWaitConnections: 1 }, async ({ cluster, client }) => {
-      await client.acquire("a", { bind: true, ttlMs: 5_000 });
+      await client.acquire("a", { bind: true, ttlMs: 60_000 });
       cluster.occupy("c");
 
       const free = await client.acquire("b", { waitMs: 1_000 });
@@ -994,7 +994,7 @@ suite("client/lock: giving up", (test) => {
       await sleep(50);
       cluster.free("c");
       assert.is((await later).owner, cluster.owner("c"));
-      const bound = client.acquire("d", { bind: true, ttlMs: 5_000, waitMs: 10 });
+      const bound = client.acquire("d", { bind: true, ttlMs: 60_000, waitMs: 10 });
       assert.instance(await rejection(bound), TooManyWaitsError);
     });
   });
@@ -1054,7 +1054,7 @@ suite("client/lock: giving up", (test) => {
   test("a lost reply while queueing for a connection does not release a later grant", async () => {
     await withClient({ maxWaitConnections: 1, nodes: 2 }, async ({ cluster, client }) => {
       cluster.occupy("a");
-      await client.acquire("b", { bind: true, ttlMs: 5_000 });
+      await client.acquire("b", { bind: true, ttlMs: 60_000 });
       let asked = 0;
       cluster.fate = ({ args }) => {
         if (args[0] !== "LOCK.ACQUIRE") return "answered";

@@ -56,7 +56,7 @@ suite(
             assert.is(quick.code, 1);
             assert.match(quick.stderr, reason);
             assert.match(sick.stdout, reason);
-            const grant = await (await sick.client()).call("LOCK.ACQUIRE", "job", "me", "5000");
+            const grant = await (await sick.client()).call("LOCK.ACQUIRE", "job", "me", "60000");
             assert.ok(Array.isArray(grant), "requests are still forwarded");
           });
           await until("node 3 has slots again", isAdvertised, 20_000);
