@@ -6,40 +6,27 @@ import type { Table } from "./table.ts";
 
 const BLOCK = /^<!-- bench: (\S+) -->\n[^]*?^<!-- \/bench -->$/gm;
 
-/** A block without new results stays as it is. New results name their machine if it is not that of the page. */
+/** A block without new results stays as it is. */
 export function withResults(page: string, reports: readonly Report[]): string {
-  const [hardware, other] = new Set(reports.map(hardwareOf));
-  if (hardware === undefined) throw new Error("name the files that npm run bench -- --json wrote");
-  if (other !== undefined) throw new Error(`the files disagree:\n${hardware}\n${other}`);
   for (const { short, command, versions, peers, deployments } of reports) {
     if (short) throw new Error(`${command} was a short run`);
     if (!versions.commit) throw new Error(`${command} did not run on a committed version of src`);
     if ([...(peers?.failures ?? []), ...(deployments?.failures ?? [])].length > 0)
       throw new Error(`${command} has failed measurements`);
   }
-  const names = Array.from(page.matchAll(BLOCK), ([, name = ""]) => name);
-  const isComplete = names.every((name) => name === "setting" || resultsOf(name, reports) !== null);
-  const setting = `These results are from one Linux machine with ${hardware}.`;
-  const note =
-    isComplete || page.includes(setting)
-      ? ""
-      : `\n\nThis table is from a Linux machine with ${hardware}.`;
   return page.replace(BLOCK, (block, name: string) => {
-    const results = name === "setting" ? null : resultsOf(name, reports);
-    const body = name === "setting" && isComplete ? setting : results && results + note;
+    const body = resultsOf(name, reports);
     return body === null ? block : `<!-- bench: ${name} -->\n\n${body}\n\n<!-- /bench -->`;
   });
 }
 
 /** True if the reports have results for any table of the page. */
 export function hasResults(page: string, reports: readonly Report[]): boolean {
-  return [...page.matchAll(BLOCK)].some(
-    ([, name = ""]) => name !== "setting" && resultsOf(name, reports) !== null,
-  );
+  return [...page.matchAll(BLOCK)].some(([, name = ""]) => resultsOf(name, reports) !== null);
 }
 
 function hardwareOf({ machine }: Report): string {
-  return `${machine.cores} cores (${machine.processor}) and ${Math.round(machine.memoryGigabytes)} GB of memory`;
+  return `${machine.cores} cores (${machine.processor}), ${Math.round(machine.memoryGigabytes)} GB`;
 }
 
 /** Uses the last report that has the table. */
@@ -52,7 +39,7 @@ function resultsOf(name: string, reports: readonly Report[]): string | null {
     const command = report.command.replace(/ --(json|svg|dir)[ =]\S+/g, "");
     const { paxlock, commit, node } = report.versions;
     const versions = `Paxlock ${paxlock} (commit ${commit ?? ""}) on Node.js ${node.slice(1)}`;
-    return `<!-- prettier-ignore -->\n${markdown(table)}\n\n\`${command}\`, ${versions}, ${report.date.slice(0, 10)}`;
+    return `<!-- prettier-ignore -->\n${markdown(table)}\n\n\`${command}\`, ${versions}, ${report.date.slice(0, 10)}, ${hardwareOf(report)}`;
   }
   return null;
 }

@@ -1,11 +1,11 @@
-/** The manual's benchmark tables come from reports of one machine. */
+/** The manual's benchmark tables come from reports, and name their origin. */
 // runner: slow
 import * as assert from "uvu/assert";
 import { withResults } from "../../bench/manual/page.ts";
 import type { Report } from "../../bench/results.ts";
 import { suite } from "../support/suite.ts";
 
-const PAGE = ["setting", "memory", "tenants", "isolation"]
+const PAGE = ["memory", "tenants", "isolation"]
   .map((name) => `<!-- bench: ${name} -->\n<!-- /bench -->\n`)
   .join("Text.\n");
 
@@ -49,7 +49,7 @@ suite("bench/manual", (test) => {
     assert.match(filled(), "| has no `RATE` | 4; 9 ms | 40; 90 ms | 3 | 0 | 0 |");
   });
 
-  test("a table without new results keeps its version, and a table of another machine names it", () => {
+  test("a table without new results keeps its version, and each table names its machine", () => {
     assert.is(withResults(filled(), [report({ memory })]), filled());
     const newer = report({
       memory,
@@ -60,12 +60,7 @@ suite("bench/manual", (test) => {
       filled().replace("0.9.0 (commit 0123abcd)", "0.10.0 (commit 4567cdef)"),
     );
     const larger = report({ memory, machine: { processor: "CPU", cores: 4, memoryGigabytes: 8 } });
-    const note = "This table is from a Linux machine with 4 cores (CPU) and 8 GB of memory.";
-    assert.is(
-      withResults(filled(), [larger]),
-      filled().replace(/(bench -- memory`.*\n\n)/, `$1${note}\n\n`),
-    );
-    assert.throws(() => withResults(PAGE, [larger, report({ tenants })]), /files disagree/);
+    assert.is(withResults(filled(), [larger]), filled().replace("2 cores (CPU)", "4 cores (CPU)"));
   });
 
   test("short and failed runs, and those of uncommitted source, are rejected", () => {

@@ -361,18 +361,17 @@ suite("tidy/docs: references", (test) => {
 
   test("benchmark results come with command, commit, date and machine", () => {
     for (const page of ["docs/benchmarks.md", "bench/README.md"].map((path) => readText(path))) {
-      const results = page.slice(page.indexOf("<!-- bench: setting -->"));
+      const results = page.slice(page.indexOf("<!-- bench: "));
       // The notes also have a table of message types, which is not a measurement.
       const sources = results
         .split("\n\n")
         .flatMap((part, index, parts) => (/^\|.*--:/m.test(part) ? [parts[index + 1] ?? ""] : []));
 
       assert.ok(sources.length > 0);
-      assert.match(results, /^<!-- bench: setting -->\n\n.* cores/);
       for (const source of sources)
         assert.match(
           source,
-          /^`npm run bench .*`, Paxlock \S+ \(commit [0-9a-f]{8}\) on Node\.js \S+, 20\d\d-\d\d-\d\d$/,
+          /^`npm run bench .*`, Paxlock \S+ \(commit [0-9a-f]{8}\) on Node\.js \S+, 20\d\d-\d\d-\d\d, \d+ cores \(.+\), \d+ GB$/,
         );
       assert.not.match(results, "--short");
     }
