@@ -242,6 +242,8 @@ export const FEATURES = {
   batchReceipts: 16,
   /** A blocked request of an agent's stream has a name, so that it can continue on another node. */
   namedWaits: 16,
+  /** The ACL rule `reset` leaves a user in its tenant. */
+  resetKeepsTenant: 16,
 } as const;
 
 /** The highest feature level that this build supports. */

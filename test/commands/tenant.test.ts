@@ -4,6 +4,7 @@ import { TENANTS_MAX } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import { planCommand } from "../../src/commands/table.ts";
+import { FEATURES } from "../../src/machine/feature-level.ts";
 import { Disk } from "../machine/machine-fixture.ts";
 import { suite } from "../support/suite.ts";
 import { fakeSession } from "./fakes.ts";
@@ -39,6 +40,28 @@ suite("commands/tenant", (test) => {
     const script = ["EVAL", "return redis.call('select', ARGV[1])", "0", "1"];
     assert.match(cluster.text(script, session), "DB index is out of range");
     assert.match(cluster.text("COPY k k DB 1", session), "DB index is out of range");
+  });
+
+  test("a redefined user leaves its tenant only by a rule that says so", () => {
+    const { resetKeepsTenant } = FEATURES;
+    for (const [level, rules, holder] of [
+      [resetKeepsTenant, "reset", "orders"],
+      [resetKeepsTenant, "off RESET reset", "orders"],
+      [resetKeepsTenant, "tenant=billing reset", "billing"],
+      [resetKeepsTenant, "reset tenant=billing", "billing"],
+      [resetKeepsTenant, "reset tenant=", null],
+      [resetKeepsTenant, "tenant= reset", null],
+      [resetKeepsTenant - 1, "RESET", null],
+      [resetKeepsTenant - 1, "reset tenant=orders", "orders"],
+    ] as const) {
+      const cluster = new Cluster({ level });
+      for (const name of ["orders", "billing"])
+        cluster.run(`SET job ${name}`, cluster.tenant(name));
+      assert.is(cluster.text(`ACL SETUSER orders-user ${rules} on >x ~* &* +@all`), "OK");
+      const session = cluster.login("orders-user");
+      assert.is(cluster.run("GET job", session), holder, rules);
+      assert.is(Array.isArray(cluster.run("ACL USERS", session)), holder === null, rules);
+    }
   });
 
   test("limits are shown, changed and taken away", () => {

@@ -146,7 +146,6 @@ export class User {
       this.#isOn = false;
       this.#setPasswords([], false);
       this.#access = new Access();
-      this.#tenant = null;
     } else return this.#access.change(rule);
     return null;
   }

@@ -50,6 +50,8 @@ function setUser(keyspace: Keyspace, [, , name = "", ...rules]: readonly string[
       ? joinTenant(keyspace, user, { name, tenant: rule.slice(TENANT_RULE.length) })
       : user.change(rule);
     if (fault !== null) return errors.invalidRule(rule, fault);
+    if (keyspace.level < FEATURES.resetKeepsTenant && rule.toLowerCase() === "reset")
+      user.tenant = null;
   }
   if (hasRedisRules) user.access.mergeKeyPatterns();
   const fields = user.record();
