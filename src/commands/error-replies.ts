@@ -45,6 +45,9 @@ export const NOT_A_FLOAT = errorReply("ERR value is not a valid float");
 export const NOT_POSITIVE = errorReply("ERR value is out of range, must be positive");
 export const OUT_OF_RANGE = errorReply("ERR value is out of range");
 export const DB_OUT_OF_RANGE = errorReply("ERR DB index is out of range");
+export const SELECT_WAS_REFUSED = errorReply(
+  "ERR this connection's SELECT was refused, because a tenant or Redlock port has only database 0; remove the database number from the client's URL or settings",
+);
 export const INVALID_CURSOR = errorReply("ERR invalid cursor");
 export const TOO_FEW_KEYS = errorReply("ERR Number of keys can't be greater than number of args");
 

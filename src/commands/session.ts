@@ -19,6 +19,8 @@ export interface Session {
   usesData: boolean;
   protocol: 2 | 3;
   db: number;
+  /** True while the client may believe that it uses another database, see `access/refused-select.ts`. */
+  isSelectRefused: boolean;
   /**
    * Which commands count against the tenant's rate limit. An HTTP request counts only its first command (`next`), and
    * an administrator's commands never count (`none`).

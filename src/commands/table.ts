@@ -83,6 +83,7 @@ import { setrangeSpec } from "./data/setrange.ts";
 import { slowlogSpec } from "./redis/slowlog.ts";
 import type { CommandSpec, Parsed } from "./spec.ts";
 import { refusing } from "./spec.ts";
+import { noteSelect, refusedSelectError } from "./access/refused-select.ts";
 import { tenantCallSpec } from "./access/tenant-call.ts";
 import { tenantSpec } from "./access/tenant.ts";
 import { isForTenants } from "./access/tenant-access.ts";
@@ -276,8 +277,12 @@ export function planCommand(
   const error =
     admissionError(command, args, session, server) ??
     (isTenantDatabase(session.db) ? tenantError(command) : null) ??
-    denialOf(command, args, { session, server, byExec });
-  if (error !== null) return answer(refuse(session, command.spec.name, error));
+    denialOf(command, args, { session, server, byExec }) ??
+    (session.isSelectRefused ? refusedSelectError(command, session, server) : null);
+  if (error !== null) {
+    if (command.spec.name === "select") noteSelect(args, session);
+    return answer(refuse(session, command.spec.name, error));
+  }
   if (session.listener === "cluster" && !byExec) {
     const moved = redirection(command.spec, args, session, server);
     if (moved !== null) return answer(moved);

@@ -244,6 +244,8 @@ export const FEATURES = {
   namedWaits: 16,
   /** The ACL rule `reset` leaves a user in its tenant. */
   resetKeepsTenant: 16,
+  /** A new tenant's record says that its connections cannot use keys after a refused SELECT. */
+  strictSelect: 16,
 } as const;
 
 /** The highest feature level that this build supports. */

@@ -55,6 +55,7 @@ export interface RouterOptions {
   readonly diskDamage?: () => string;
   /** Returns true while the node has `maxclients` connections. */
   readonly clientsFull?: () => boolean;
+  readonly tenantsIgnoringSelect?: () => readonly string[];
   readonly agents?: () => NonNullable<NodeStatus["agents"]>;
   /** Returns the total time in which the event loop has not been idle. */
   readonly busyMs?: () => Millis;

@@ -214,6 +214,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     aclLog: new AclLog(),
     historyQueries: options.historyQueries,
     tenants: new Tenants(node.catalog, {
+      clock,
       events: node.events,
       traffic: server.traffic,
       held: (db) => storedUsage(node, db),

@@ -22,6 +22,7 @@ export class ClientSession implements Session {
   usesData = false;
   protocol: 2 | 3 = 2;
   db: number;
+  isSelectRefused = false;
   /** True for an administrator who has switched to a tenant's database. */
   readonly isVisitor: boolean;
   rated: Session["rated"] = "each";

@@ -202,6 +202,21 @@ suite("streams on a simulated node", (test) => {
     assert.is(second.text, "$3\r\nann\r\n");
   });
 
+  test("a refused SELECT restricts the connection after a move, until one succeeds", () => {
+    const node = new TestNode();
+    for (const command of ["TENANT SET shop", `${ADD_ANN} tenant=shop`]) {
+      node.run(command);
+      node.pass(200);
+    }
+    const first = node.run("AUTH ann secret", "WATCH k", "SELECT 1", "CLIENT SETNAME cache");
+    const [second, third] = [new TestLink(node), new TestLink(node)];
+    second.send(first.resumed(), second.data("FLUSHDB", "GET k", "SELECT 0"));
+    third.send(second.resumed(), third.data("MULTI", "GET k", "EXEC"));
+
+    assert.match(second.text, /^(-ERR this connection's SELECT was refused.*\r\n){2}\+OK\r\n$/);
+    assert.is(third.text, "+OK\r\n+QUEUED\r\n*1\r\n$-1\r\n");
+  });
+
   test("the resent commands behind a login that now fails do not run as another user", () => {
     const node = new TestNode();
     node.run(ADD_ANN);

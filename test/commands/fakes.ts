@@ -25,6 +25,7 @@ export function fakeSession(changes: Partial<FakeSession> = {}): FakeSession {
     lastCommandAtMs: 61_000,
     lastCommand: "",
     usesData: false,
+    isSelectRefused: false,
     protocol: 2,
     db: 0,
     rated: "each",
@@ -237,6 +238,9 @@ export function fakeServer(
       rate: () => null,
       flows: () => [],
       nxWait: () => ({ waitMs: null, keys: null }),
+      mayIgnoreSelect: () => false,
+      noteIgnoredSelect: () => undefined,
+      ignoringSelect: () => [],
       exist: () => false,
       database: () => null,
       usage: () => ({

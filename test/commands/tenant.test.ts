@@ -34,8 +34,8 @@ suite("commands/tenant", (test) => {
   test("a tenant cannot reach another database through SELECT, scripts or COPY", () => {
     const cluster = new Cluster();
     const session = cluster.tenant("orders");
-    assert.is(cluster.text("SELECT 0", session), "OK");
     assert.is(cluster.text("SELECT 1", session), "ERR DB index is out of range");
+    assert.is(cluster.text("SELECT 0", session), "OK");
     cluster.run("SET k mine", session);
     const script = ["EVAL", "return redis.call('select', ARGV[1])", "0", "1"];
     assert.match(cluster.text(script, session), "DB index is out of range");

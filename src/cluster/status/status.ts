@@ -50,6 +50,7 @@ export function nodeStatus(
     ...(map.placement === undefined ? {} : { zone: zoneOf(map, id) }),
   }));
   const certificates = options.certificates?.() ?? [];
+  const tenantsIgnoringSelect = options.tenantsIgnoringSelect?.() ?? [];
   const diskDamage = ascii(options.diskDamage?.() ?? "");
   const { degradation, repeatedOutages } = context.health;
   const saturation = context.saturation.current;
@@ -68,6 +69,7 @@ export function nodeStatus(
     diskFailure: context.diskFailure,
     ...(degradation === null ? {} : { degraded: degradation }),
     ...(repeatedOutages === 0 ? {} : { outages: repeatedOutages }),
+    ...(tenantsIgnoringSelect.length === 0 ? {} : { tenantsIgnoringSelect }),
     ...(diskDamage === "" ? {} : { diskDamage }),
     ...(options.clientsFull?.() === true ? { clientsFull: true } : {}),
     ...(agents === undefined || agents.streams + agents.resumed === 0 ? {} : { agents }),

@@ -6,6 +6,7 @@
  *     id         a unique ID, which differs even if the name or database is reused
  *     open       yes while users may log in: after creation completes and before deletion starts
  *     groups     the number of groups that share the limits, until slots move
+ *     select     `strict` unless the tenant predates `FEATURES.strictSelect`; see `refused-select.ts`
  *     rate, locks, waiters, lease, bytes   the limits; unset limits are omitted
  *     nxwait, nxwaitkeys                   replace `--nx-wait` and `--nx-wait-keys`; -1 turns the wait off
  */
@@ -67,6 +68,7 @@ function note(keyspace: Keyspace, name: string, changes: TenantRecord): Reply {
     if (db === null) return errors.TOO_MANY_TENANTS;
     fields.set("database", String(db));
     fields.set("id", `${keyspace.tokenEpoch}.${keyspace.tokenCounter}`);
+    if (keyspace.level >= FEATURES.strictSelect) fields.set("select", "strict");
   }
   for (const [field, value] of changes) {
     if (value === "0") fields.delete(field);

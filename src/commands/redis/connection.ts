@@ -3,6 +3,7 @@ import { DATABASES } from "../../base/limits.ts";
 import { OK, status } from "../../base/reply.ts";
 import type { ScriptCommand } from "../../machine/script/port.ts";
 import { DEFAULT_USER, defaultUser, needsLogin } from "../access/acl-user.ts";
+import { noteSelect } from "../access/refused-select.ts";
 import { parseDatabase } from "../arguments.ts";
 import * as errors from "../error-replies.ts";
 import { enterDatabase } from "./hello.ts";
@@ -24,6 +25,7 @@ function planPing(args: readonly string[], session?: Session): Plan {
 }
 
 function planSelect(args: readonly string[], session: Session): Plan {
+  noteSelect(args, session);
   if (session.listener === "cluster" && args[1] !== "0") return NOT_IN_CLUSTER_MODE;
   const db = parseDatabase(args[1] ?? "", session.db);
   if (typeof db !== "number") return answer(db);
@@ -42,6 +44,7 @@ function planReset(_: readonly string[], session: Session, server: ServerPort): 
   session.protocol = 2;
   enterDatabase(session, 0, server);
   if (session.db < DATABASES) session.db = 0;
+  session.isSelectRefused = false;
   session.name = "";
   const user = defaultUser(server);
   session.user = DEFAULT_USER;

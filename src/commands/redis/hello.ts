@@ -113,6 +113,7 @@ export function enterDatabase(session: Session, db: number, server: ServerPort):
   server.monitors.stop(session);
   server.locks.endSession(session);
   session.db = db;
+  session.isSelectRefused &&= isTenantDatabase(db);
 }
 
 function parseAuth(

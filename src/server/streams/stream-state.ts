@@ -16,7 +16,7 @@ type Arguments = readonly string[];
 
 export interface StreamState {
   readonly commands: readonly Arguments[];
-  /** The versions of the keys of the WATCH command, in its order. */
+  /** The versions of the keys of the WATCH command, in its order, and then {@link SELECT_REFUSED} if it applies. */
   readonly versions: readonly string[];
 }
 
@@ -24,6 +24,9 @@ const RESTORING_COMMANDS = new Set([
   ...["auth", "hello", "select", "watch", "subscribe", "psubscribe", "ssubscribe"],
   ...["client|setinfo", "client|no-evict", "client|no-touch", "client|tracking"],
 ]);
+
+/** A refused SELECT cannot be among the commands, because an error ends the stream. Nodes before 0.13.0 ignore this. */
+const SELECT_REFUSED = "select-refused";
 
 const COMMANDS_MAX = 16;
 
@@ -64,8 +67,10 @@ export function decodeState(bytes: Uint8Array): StreamState | null {
   return reader.finished() && commands.every(isRestoring) ? { commands, versions } : null;
 }
 
-/** Replaces the versions that the state's WATCH command has just read with the original ones. */
-export function restoreVersions({ watched }: Session, { commands, versions }: StreamState): void {
+/** Restores what the commands cannot: a refused SELECT, and the original versions of the watched keys. */
+export function restoreVersions(session: Session, { commands, versions }: StreamState): void {
+  const { watched } = session;
+  session.isSelectRefused = versions.at(-1) === SELECT_REFUSED;
   if (watched === null) return;
   const [, ...keys] = commands.find(([name]) => name === "WATCH") ?? [];
   const original = new NameMap<string>();
@@ -117,7 +122,9 @@ function stateOf({ session, login, subscriptions }: StateSources): StreamState |
     }
     if (args.length > 1) commands.push(args);
   }
-  return { commands, versions: watched.map(({ version }) => version) };
+  const versions = watched.map(({ version }) => version);
+  if (session.isSelectRefused) versions.push(SELECT_REFUSED);
+  return { commands, versions };
 }
 
 function mayBeServerChannel(kind: SubscriptionKind, name: string): boolean {

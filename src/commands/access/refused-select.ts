@@ -1,0 +1,37 @@
+/**
+ * Tenants and Redlock ports have only database 0. Some libraries ignore the error of SELECT, and would then change the
+ * locks in database 0 with commands that are meant for another one.
+ */
+import { DATABASES } from "../../base/limits.ts";
+import type { ErrorReply } from "../../base/reply.ts";
+import { isTenantDatabase } from "../../machine/namespace.ts";
+import * as errors from "../error-replies.ts";
+import type { ServerPort } from "../server-port.ts";
+import type { Session } from "../session.ts";
+import type { CommandSpec } from "../spec.ts";
+
+/** The commands of the management groups that depend on the database. */
+const ON_DATABASE: ReadonlySet<string> = new Set(["dbsize", "flushall", "flushdb", "watch"]);
+
+/** Call this for every SELECT, whatever its reply. One that is rejected inside MULTI only aborts its transaction. */
+export function noteSelect([, index = "0"]: readonly string[], session: Session): void {
+  if (session.transaction === null)
+    session.isSelectRefused = session.db >= DATABASES && index !== "0";
+}
+
+/**
+ * Checks a command that follows a refused SELECT. Where earlier releases let an application work this way, only FLUSHDB
+ * is rejected. Channels belong to no database in Redis, so they stay usable.
+ */
+export function refusedSelectError(
+  { spec, usesData }: { readonly spec: CommandSpec; readonly usesData: boolean },
+  { db }: Session,
+  { tenants }: ServerPort,
+): ErrorReply | null {
+  if (usesData ? spec.group === "pubsub" : !ON_DATABASE.has(spec.name)) return null;
+  if (isTenantDatabase(db)) {
+    if (!tenants.mayIgnoreSelect(db)) return errors.SELECT_WAS_REFUSED;
+    tenants.noteIgnoredSelect(db);
+  }
+  return spec.name === "flushdb" ? errors.SELECT_WAS_REFUSED : null;
+}
