@@ -133,6 +133,25 @@ const CASES: Readonly<Record<string, (world: World) => Promise<void>>> = {
     });
   },
 
+  async "a shorter retention drops all expired days, a few in each transaction"({
+    url,
+    admin,
+    count,
+  }) {
+    const events = Array.from({ length: 11 }, (_, day) => ({ atMs: -10 * day * DAY_MS }));
+    await withSink(url, async (sink) => {
+      await append(sink, "s", events);
+      await admin(`CREATE TABLE drops (transaction bigint);
+        CREATE FUNCTION note() RETURNS event_trigger LANGUAGE plpgsql
+          AS 'BEGIN INSERT INTO public.drops VALUES (txid_current()); END';
+        CREATE EVENT TRIGGER note ON sql_drop EXECUTE FUNCTION note()`);
+      await sink.expire("c1", 5 * DAY_MS);
+    });
+    assert.is(await count("paxlock.lock_events"), 1);
+    assert.is(await count("drops"), 20);
+    assert.is(await count("(SELECT DISTINCT transaction FROM drops) AS transactions"), 3);
+  },
+
   async "the documented setup survives the rotation of its login"({ admin, count, as }) {
     await admin(SETUP);
     assert.match(await check(as("paxlock_1")), /may create its tables\nexit 0/);

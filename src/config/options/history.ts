@@ -35,7 +35,7 @@ export const HISTORY_OPTIONS = [
     min: 0,
     max: SECONDS_MAX,
     meaning:
-      "How long PostgreSQL and MongoDB keep history, such as 30d, 6mo or 7y. If nodes disagree, the longest time applies.",
+      "How long PostgreSQL and MongoDB keep history, such as 30d or 6mo. If nodes disagree, the longest time applies.",
     zero: "forever",
     danger:
       "Older events are deleted permanently. With an ambiguous value such as 6M or 30, the node logs a warning and deletes nothing.",

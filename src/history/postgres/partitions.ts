@@ -34,12 +34,17 @@ export function partitionsBefore(time: string): string {
   return `SELECT oid FROM pg_class JOIN pg_inherits ON inhrelid = oid
     WHERE inhparent = ANY (${PARENTS})
       AND substring(relname FROM '_([0-9]{8})$') < to_char(${time} AT TIME ZONE 'UTC', 'YYYYMMDD')
-    ORDER BY relname`;
+    ORDER BY right(relname, 8), relname`;
 }
 
+export const COUNT_EXPIRED = `SELECT count(*)::integer FROM (${partitionsBefore(`(${CUTOFF})`)}) AS expired`;
+
+/** Each dropped partition takes about ten entries of PostgreSQL's shared lock table, which has 64 per connection. */
+const DROPS_MAX = 8;
+
 /**
- * Deletes the history that no cluster wants to keep. It uses the database's clock, so a node with a wrong clock cannot
- * delete recent events.
+ * Deletes the history that no cluster wants to keep, but at most {@link DROPS_MAX} partitions. It uses the database's
+ * clock, so a node with a wrong clock cannot delete recent events.
  *
  * Dropping a partition locks its parent, and all other statements queue behind a request for that lock. The statement
  * therefore first watches the transactions that use the tables, and leaves everything to the next run if one of them
@@ -62,11 +67,15 @@ export const EXPIRE = `DO $$
     PERFORM set_config('lock_timeout', '750ms', true);
     cutoff := (${CUTOFF});
     IF cutoff IS NULL THEN RETURN; END IF;
-    DELETE FROM paxlock.gaps WHERE to_time < cutoff - interval '1 day';
-    DELETE FROM paxlock.locks WHERE ended_at < cutoff;
-    DELETE FROM paxlock.clients WHERE last_seen < cutoff - interval '2 days'
-      AND NOT EXISTS (SELECT FROM paxlock.locks WHERE client = clients.id);
-    FOR name IN ${partitionsBefore("cutoff")} LOOP
+    expired := ARRAY(${partitionsBefore("cutoff")});
+    -- The remaining partitions refer to these rows, so only the last step deletes them.
+    IF cardinality(expired) <= ${DROPS_MAX} THEN
+      DELETE FROM paxlock.gaps WHERE to_time < cutoff - interval '1 day';
+      DELETE FROM paxlock.locks WHERE ended_at < cutoff;
+      DELETE FROM paxlock.clients WHERE last_seen < cutoff - interval '2 days'
+        AND NOT EXISTS (SELECT FROM paxlock.locks WHERE client = clients.id);
+    END IF;
+    FOREACH name IN ARRAY expired[1:${DROPS_MAX}] LOOP
       EXECUTE format('DROP TABLE %s', name);
     END LOOP;
   EXCEPTION WHEN lock_not_available OR deadlock_detected THEN NULL;

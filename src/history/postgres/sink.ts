@@ -5,7 +5,7 @@ import type { Millis, WallMillis } from "../../base/ids.ts";
 import { storedText } from "../stored-text.ts";
 import { PostgresConnection } from "./connection.ts";
 import { migrationStatement, SCHEMA_VERSION } from "./migrations.ts";
-import { createPartitionsStatement, DAY_MS, EXPIRE } from "./partitions.ts";
+import { COUNT_EXPIRED, createPartitionsStatement, DAY_MS, EXPIRE } from "./partitions.ts";
 import {
   encodeBatch,
   MARK_UNTRACKED,
@@ -23,6 +23,7 @@ export class PostgresSink implements HistorySink {
   readonly #connection: PostgresConnection;
   /** The clusters and the days whose rows and partitions are known to exist. */
   readonly #prepared = new Set<string | WallMillis>();
+  #isClosed = false;
 
   constructor(url: string) {
     this.#connection = new PostgresConnection(url);
@@ -88,10 +89,19 @@ export class PostgresSink implements HistorySink {
       "UPDATE paxlock.clusters SET keep = $2::bigint * interval '1 ms' WHERE id = $1",
       [cluster, keepMs],
     );
-    await this.#connection.query(EXPIRE);
+    // A step without progress has given way to a long transaction. The next run continues.
+    for (let before = Infinity; !this.#isClosed;) {
+      const [expired] = await this.#connection.query<{ count: number }>(COUNT_EXPIRED);
+      const { count } = present(expired, "an aggregate has a row");
+      if (count >= before) return;
+      await this.#connection.query(EXPIRE);
+      if (count === 0) return;
+      before = count;
+    }
   }
 
   async close(): Promise<void> {
+    this.#isClosed = true;
     await this.#connection.close();
   }
 
