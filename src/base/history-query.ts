@@ -41,8 +41,19 @@ export interface StoredHold extends StoredLock {
   /** The time of the grant. Null if it was not recorded, so the hold may have begun after the queried period. */
   readonly acquiredMs: WallMillis | null;
   readonly endedMs: WallMillis | null;
+  /** Set if the hold was downgraded by the end of the queried period. `mode` is then `shared`. */
+  readonly downgradedMs?: WallMillis;
   /** `held`, `revoked`, the kind of the event that ended the hold, or `unknown` if its end may be among lost events. */
   readonly status: string;
+}
+
+/** A hold that exists in the cluster, whether or not it was recorded. */
+export interface CurrentHold {
+  /** A byte string. */
+  readonly owner: string;
+  readonly token: string;
+  /** The hold began no later than this. Its age does not include the time in which its group had no leader. */
+  readonly grantedByMs: WallMillis;
 }
 
 /** True if the two holds cannot have existed at the same time. */

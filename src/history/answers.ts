@@ -1,5 +1,6 @@
 /** Answers a history question from the database, with warnings where the answer may be incomplete or ambiguous. */
 import type {
+  CurrentHold,
   HistoryAnswer,
   HistoryQuestion,
   HistoryWarning,
@@ -15,6 +16,7 @@ import {
 import type { GroupMarks } from "../base/history-sink.ts";
 import { HISTORY_END_KINDS } from "../base/history-sink.ts";
 import type { WallMillis } from "../base/ids.ts";
+import { shortened } from "../machine/history/event-bytes.ts";
 import { matchesGlob } from "../machine/keyspace/glob.ts";
 import { findClockStep, inOrder } from "./event-order.ts";
 import { ownerDigest } from "./owner-digest.ts";
@@ -48,12 +50,14 @@ export interface Scope extends Pick<Period, "cluster" | "tenantId"> {
   readonly keys: readonly string[];
   /** True if a split is known to have created the cluster. */
   readonly isSplitOff?: boolean;
+  /** The holds that the queried lock has in the cluster, read before the export's progress. Null if the read failed. */
+  readonly currentHolds?: readonly CurrentHold[] | null | undefined;
 }
 
 /** Returns null if the database does not know the cluster. `progress` must be from before the call. */
 export async function answerQuestion(
   reader: HistoryReader,
-  { cluster, tenantId, keys, isSplitOff }: Scope,
+  { cluster, tenantId, keys, isSplitOff, currentHolds = [] }: Scope,
   question: HistoryQuestion,
   progress: ExportProgress,
 ): Promise<HistoryAnswer | null> {
@@ -91,6 +95,8 @@ export async function answerQuestion(
   const exportedMs = exportedUntil(coverage, progress);
   if ((toMs ?? progress.nowMs) > exportedMs)
     warnings.push(warning("not-exported", exportedMs, null));
+  if (held !== null)
+    warnings.push(...omissionWarnings(asked, held.holds, currentHolds, exportedMs));
   for (const found of [page, held, queue].flatMap((part) => part?.warnings ?? [])) {
     if (!warnings.some(({ code }) => code === found.code)) warnings.push(found);
   }
@@ -173,6 +179,31 @@ async function lostGrantWarnings(asked: Asked): Promise<HistoryWarning[]> {
   return [];
 }
 
+/** Warns if the cluster has a hold that belongs in the answer, but that the database does not know. */
+function omissionWarnings(
+  { period, question }: Asked,
+  listed: readonly StoredHold[],
+  current: readonly CurrentHold[] | null,
+  exportedMs: WallMillis,
+): HistoryWarning[] {
+  const missing = warning("grant-missing", null, null);
+  if (current === null) {
+    const message =
+      "The lock's group does not reply, so a hold whose grant was not recorded may be missing";
+    return listed.length === 0 && period.toMs <= exportedMs ? [{ ...missing, message }] : [];
+  }
+  const tokens = new Set(listed.map(({ token }) => token));
+  const isOmitted = ({ owner, token, grantedByMs }: CurrentHold): boolean =>
+    !tokens.has(token) &&
+    grantedByMs <= Math.min(period.toMs, exportedMs) &&
+    (question.owner === undefined ||
+      [shortened(owner), ownerDigest(shortened(owner))].includes(question.owner));
+  const message = "A current holder of the lock is not listed, because its grant was not recorded";
+  return listed.length < HISTORY_COUNT.max && current.some(isOmitted)
+    ? [{ ...missing, message }]
+    : [];
+}
+
 /** True if a hold of the lock has begun or ended since the time. */
 async function hasChangedSince(
   { reader, period, question }: Asked,
@@ -248,30 +279,30 @@ async function readHolds(asked: Asked): Promise<Part<"holds">> {
   return { holds, warnings };
 }
 
-/**
- * Corrects the holds that were downgraded. A stored hold has the mode of its grant, so a downgraded one seems to
- * conflict with later shared holds. Only such a conflict is worth a search, which reads all events of the lock since
- * the grant.
- */
+/** Gives each hold its mode at the end of the period. A stored hold has the mode of its grant. */
 async function withDowngrades(
-  { reader, period, question: { tenant, db, key } }: Asked,
+  { reader, period, predecessors, question: { tenant, db, key } }: Asked,
   holds: StoredHold[],
 ): Promise<StoredHold[]> {
-  const starts: WallMillis[] = [];
-  let sharedMs = Infinity;
-  for (const { mode, acquiredMs, endedMs } of holds.toReversed()) {
-    if (mode === "shared") sharedMs = Math.min(sharedMs, acquiredMs ?? Infinity);
-    if (mode === "exclusive" && sharedMs < (endedMs ?? Infinity)) starts.push(acquiredMs ?? 0);
-  }
-  if (starts.length === 0) return holds;
-  const downgrades = await reader.events({
-    ...{ ...period, fromMs: Math.min(...starts), tenant, db, key },
-    ...{ kinds: ["renewed"], detail: "downgraded", limit: HISTORY_COUNT.max },
-  });
-  const ids = new Set(downgrades.map((event) => `${event.db} ${event.token}`));
-  return holds.map((hold) =>
-    ids.has(`${hold.db} ${hold.token}`) ? { ...hold, mode: "shared" } : hold,
+  const exclusive = holds.filter(({ mode }) => mode === "exclusive");
+  if (exclusive.length === 0) return holds;
+  const fromMs = Math.min(...exclusive.map(({ acquiredMs }) => acquiredMs ?? period.fromMs));
+  const toMs = Math.min(
+    period.toMs,
+    Math.max(...exclusive.map(({ endedMs }) => endedMs ?? Infinity)),
   );
+  const times = new Map<string, WallMillis>();
+  for (const cluster of [...predecessors, period.cluster]) {
+    const downgrades = await reader.events({
+      ...{ ...period, cluster, fromMs, toMs, tenant, db, key },
+      ...{ kinds: ["renewed"], detail: "downgraded", limit: HISTORY_COUNT.max },
+    });
+    for (const event of downgrades) times.set(`${event.db} ${event.token}`, event.timeMs);
+  }
+  return holds.map((hold) => {
+    const downgradedMs = times.get(`${hold.db} ${hold.token}`);
+    return downgradedMs === undefined ? hold : { ...hold, mode: "shared", downgradedMs };
+  });
 }
 
 /** Replays the latest events before the end of the period. */

@@ -2,7 +2,12 @@
  * Runs the history queries of a node's clients, and limits how many wait for the database. Idle connections close by
  * themselves and do not keep the process alive.
  */
-import type { HistoryQueryPort, HistoryQuestion, HistoryResult } from "../base/history-query.ts";
+import type {
+  CurrentHold,
+  HistoryQueryPort,
+  HistoryQuestion,
+  HistoryResult,
+} from "../base/history-query.ts";
 import type { HistoryTarget } from "../config/history-targets.ts";
 import { toBytes } from "../config/values.ts";
 import { shortened } from "../machine/history/event-bytes.ts";
@@ -26,6 +31,8 @@ export interface QueryOptions {
   readonly settings: () => Pick<HistorySettings, "cluster" | "keys">;
   /** Returns the ID of the tenant that has this name now. */
   readonly tenantId: (name: string) => string;
+  /** Reads the holds of the question's key from the cluster. Returns null if that fails. */
+  readonly currentHolds?: (question: HistoryQuestion) => Promise<readonly CurrentHold[] | null>;
   readonly progress: () => Promise<ExportProgress>;
 }
 
@@ -62,7 +69,10 @@ export class HistoryQueries implements HistoryQueryPort {
       if (ids.length > 1) return { kind: "ambiguous-cluster", ids: ids.map(toBytes) };
       const isSplitOff = cluster === own && this.#options.isSplitOff?.() === true;
       const isForeign = cluster === own && question.isForeign === true;
-      const scope = { cluster, tenantId, isSplitOff, keys: cluster === own ? settings.keys : [] };
+      const isLive = cluster === own && !isForeign && question.wants !== "events";
+      const currentHolds = isLive ? await this.#options.currentHolds?.(question) : [];
+      const keys = cluster === own ? settings.keys : [];
+      const scope = { cluster, tenantId, isSplitOff, keys, currentHolds };
       const progress =
         cluster === own
           ? await this.#options.progress()

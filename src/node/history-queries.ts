@@ -1,5 +1,6 @@
 /** Chooses the database that answers this node's history queries, and reports how current that database is. */
 import type { GroupMarks } from "../base/history-sink.ts";
+import { readCurrentHolds } from "../cluster/history/current-holds.ts";
 import { collectMarks } from "../cluster/history/marks.ts";
 import { clusterIdOf } from "../cluster/status/status.ts";
 import { run } from "../cluster/task.ts";
@@ -21,6 +22,10 @@ export function openHistoryQueries(
     isSplitOff: () => core.routes.map.origin !== undefined,
     settings: () => core.history.settings,
     tenantId: (name) => core.catalog.tenant(name)?.get("id") ?? "",
+    currentHolds: async (question) =>
+      new Promise((resolve) => {
+        run(readCurrentHolds(core, question), resolve);
+      }),
     progress: sharedProgress(core),
   });
 }

@@ -329,7 +329,10 @@ const CASES: Record<string, (world: World) => Promise<void>> = {
     assert.equal(await codes(), []);
   },
 
-  async "a downgraded hold does not conflict with later shared holds"({ url, sink }) {
+  async "a hold is shared from its downgrade on, with or without other shared holds"({
+    url,
+    sink,
+  }) {
     const state = async (atMs: number): Promise<unknown> => {
       const period = { fromMs: START_MS + DAY_MS + atMs, toMs: START_MS + DAY_MS + atMs };
       const found = await ask(url, OWN, { wants: "state", ...period });
@@ -343,6 +346,9 @@ const CASES: Record<string, (world: World) => Promise<void>> = {
     assert.equal(await state(25), [["shared", "shared"], []]);
     await append(sink, "s", [{ token: "1", atMs: DAY_MS + 30, kind: "released", mode: "shared" }]);
     assert.equal(await state(25), [["shared", "shared"], []]);
+    assert.equal(await state(15), [["shared"], []]);
+    const { holds } = await ask(url, OWN, { owner: "a" });
+    assert.is(holds?.[0]?.downgradedMs, START_MS + DAY_MS + 10);
     assert.equal(await state(5), [["exclusive"], []]);
   },
 

@@ -232,6 +232,33 @@ suite(
       });
     });
 
+    test("an answer says when it omits a holder from before history was enabled", async () => {
+      await withPostgres(async (postgres) => {
+        await withPaxlock({}, async (node) => {
+          const early = await node.client();
+          await early.call("LOCK.ACQUIRE", "shared", "early", 600_000, "SHARED");
+          await early.call("TENANT", "SET", "shop");
+          await early.call("ACL", "SETUSER", "clerk", "on", ">pw", "~*", "+@all", "tenant=shop");
+          await early.call("AUTH", "clerk", "pw");
+          await early.call("SET", "job", "early", "NX");
+          await node.restart(undefined, ["--history", postgres.url()]);
+          const client = await node.client();
+          const exported = async (...args: string[]): Promise<[number, string[]]> =>
+            until("all events are stored", async () => {
+              const reply = await client.call("LOCK.HISTORY", "HOLDS", "KEY", ...args);
+              const answer = typeof reply === "string" ? readAnswer(reply) : null;
+              if (answer === null || codesOf(answer).includes("not-exported")) return null;
+              return [answer.holds.length, codesOf(answer)];
+            });
+          assert.equal(await exported("job", "TENANT", "shop"), [0, ["grant-missing"]]);
+          assert.equal(await exported("job"), [0, []]);
+          await client.call("LOCK.ACQUIRE", "shared", "late", 600_000, "SHARED");
+          assert.equal(await exported("shared"), [1, ["grant-missing"]]);
+          assert.equal(await exported("shared", "OWNER", "late"), [1, []]);
+        });
+      });
+    });
+
     test("a node without a PostgreSQL sink says why it cannot answer", async () => {
       await withPaxlock({ args: ["--history", "file:events.jsonl"] }, async (node) => {
         const { code, stderr } = await runPaxlock(["history", "--port", String(node.port)]);
