@@ -190,12 +190,15 @@ groups:
           action: "Replace the file that paxlock status names, or delete an unused authority from it. Do not restart nodes first: their open links still work."
 
       - alert: PaxlockBackupTooOld
-        # For daily backups. Delete "> 0" to get an alert before the first backup, too.
-        expr: time() - max by (job) (paxlock_last_backup_timestamp_seconds > 0) > 26 * 3600
+        # For hourly backups, of which one may fail. A new cluster gets the same time for its first backup.
+        expr: >-
+          time() - max by (job) (paxlock_last_backup_timestamp_seconds > 0) > 3 * 3600
+          or max by (job) (paxlock_last_backup_timestamp_seconds) == 0
+          and max by (job) (last_over_time(paxlock_last_backup_timestamp_seconds[1h] offset 3h))
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The last backup is {{ $value | humanizeDuration }} old"
+          summary: "{{ if $value }}The last backup is {{ $value | humanizeDuration }} old{{ else }}The cluster has never had a backup{{ end }}"
           action: "Check the job that runs paxlock backup."
 
       - alert: PaxlockRestoreIncomplete

@@ -195,19 +195,32 @@ suite(
       });
     });
 
-    test("a backup is too old after 26 hours, unless there has never been one", async () => {
-      const takenAt = { never: 0, old: 3 * 3_600, recent: 5 * 3_600 };
+    test("three hours without a backup raise an alert, also if there has never been one", async () => {
+      const takenAt = {
+        never: "0+0x60",
+        old: "3600+0x60",
+        recent: "9000+0x60",
+        new: "_x30 0+0x30",
+        repaired: "0+0x50 15000+0x9",
+      };
+      const alert = (job: string, summary: string): object => ({
+        exp_labels: { job, severity: "warning" },
+        exp_annotations: { summary, action: "Check the job that runs paxlock backup." },
+      });
       await check({
         interval: "5m",
-        input_series: Object.entries(takenAt).map(([job, seconds]) => ({
+        input_series: Object.entries(takenAt).map(([job, values]) => ({
           series: `paxlock_last_backup_timestamp_seconds{job="${job}"}`,
-          values: `${seconds}+0x360`,
+          values,
         })),
-        promql_expr_test: [
+        alert_rule_test: [
           {
-            expr: "group by (job) (ALERTS)",
-            eval_time: "30h",
-            exp_samples: [{ labels: '{job="old"}', value: 1 }],
+            alertname: "PaxlockBackupTooOld",
+            eval_time: "5h",
+            exp_alerts: [
+              alert("never", "The cluster has never had a backup"),
+              alert("old", "The last backup is 4h 0m 0s old"),
+            ],
           },
         ],
       });
