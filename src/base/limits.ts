@@ -160,6 +160,9 @@ export const TOKEN_EPOCH_MAX = 31;
 /** Highest node ID. Messages between nodes store the node ID in one byte. */
 export const NODE_ID_MAX = 255;
 
+/** The node ID from which the status warns. The remaining IDs can replace every node of a large cluster. */
+export const NODE_ID_WARNING = 200;
+
 /**
  * Nodes. Sets of voters are 31-bit masks. Without placement, use at most seven nodes, because larger majorities slow
  * down writes.

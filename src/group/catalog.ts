@@ -20,6 +20,8 @@ export interface Catalog {
   readonly counterMark: string;
   /** The members' data directory ids. It is the same object until the roster changes. */
   readonly roster: Roster;
+  /** The highest node ID that PAXOS.NEWID has reserved, or 0. */
+  readonly reservedNodeId: number;
   /** This object is replaced whenever SCRIPT FLUSH is applied, or may have been applied. */
   readonly scriptGeneration: object;
   /** The number of groups with which the cluster was bootstrapped. */

@@ -27,7 +27,6 @@ export function assignNodeId(
 ): Reply {
   const text = documents.get("node-ids");
   const lines = text === "" ? [] : text.split("\n");
-  const idOf = (line: string): NodeId => Number(line.split(" ")[0]);
   const repeated = lines.find((line) => line.endsWith(` ${requestId}`));
   if (repeated !== undefined) return idOf(repeated);
   const next = Math.max(above, ...lines.map(idOf)) + 1;
@@ -35,6 +34,15 @@ export function assignNodeId(
   const id = withOwnRedlockDatabase(next, members) ?? next;
   documents.set("node-ids", [...lines, `${id} ${requestId}`].slice(-ASSIGNMENTS_KEPT).join("\n"));
   return id;
+}
+
+/** Returns the highest ID in the stored assignments, or 0 if there are none. */
+export function lastAssignedId(text: string): NodeId {
+  return idOf(text.split("\n").at(-1) ?? "");
+}
+
+function idOf(line: string): NodeId {
+  return Number(line.split(" ")[0]);
 }
 
 /**

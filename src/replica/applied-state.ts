@@ -11,6 +11,7 @@ import type { Machine } from "../machine/machine.ts";
 import { decodeDirectories } from "../machine/member-directories.ts";
 import type { OwnershipFacts } from "../machine/moves/ownership.ts";
 import { decodeRestoreState } from "../machine/restore/restore-state.ts";
+import { lastAssignedId } from "../machine/node-ids.ts";
 import type { Member } from "../paxos/members.ts";
 import type { GroupState } from "./group-state.ts";
 import { sampleStored } from "./load-meter.ts";
@@ -174,6 +175,9 @@ export function localCatalog(first: () => Machine, pin: () => LevelPin): Catalog
     },
     get lastBackupMs() {
       return Number(first().inspect.document("last-backup"));
+    },
+    get reservedNodeId() {
+      return lastAssignedId(first().inspect.document("node-ids"));
     },
     get counterMark() {
       return first().inspect.document("counter-mark");

@@ -1,6 +1,7 @@
 /** Builds the reply to PAXOS.STATUS from this node's view of the cluster. */
 import type { HistoryStatus } from "../../base/history-sink.ts";
 import type { GroupId, NodeId } from "../../base/ids.ts";
+import { NODE_ID_WARNING } from "../../base/limits.ts";
 import type {
   GroupStatus,
   HistoryHealth,
@@ -49,6 +50,12 @@ export function nodeStatus(
     ...levelsOf(context, id),
     ...(map.placement === undefined ? {} : { zone: zoneOf(map, id) }),
   }));
+  const { reservedNodeId, roster } = context.catalog;
+  const highestNodeId = Math.max(
+    reservedNodeId,
+    ...roster.directories.keys(),
+    ...members.map(({ id }) => id),
+  );
   const certificates = options.certificates?.() ?? [];
   const tenantsIgnoringSelect = options.tenantsIgnoringSelect?.() ?? [];
   const diskDamage = ascii(options.diskDamage?.() ?? "");
@@ -77,6 +84,7 @@ export function nodeStatus(
     rescuesDefaultUser: options.rescuesDefaultUser ?? false,
     ...(certificates.length === 0 ? {} : { certificates }),
     ...(context.catalog.lastBackupMs === 0 ? {} : { lastBackupMs: context.catalog.lastBackupMs }),
+    ...(highestNodeId < NODE_ID_WARNING ? {} : { highestNodeId }),
     ...(map.origin === undefined ? {} : { isSplitOff: true }),
     ...(recovery === null ? {} : { recovery }),
     ...(sinkErrors.length === 0 ? {} : { sinkErrors }),

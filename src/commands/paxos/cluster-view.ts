@@ -5,6 +5,7 @@
  * a node itself knows how much it has applied.
  */
 import type { GroupId, NodeId } from "../../base/ids.ts";
+import { NODE_ID_MAX } from "../../base/limits.ts";
 import { CERTIFICATE_OPTIONS, type CertificateStatus } from "../../base/tls-settings.ts";
 import { ROLLBACK_LEVEL_MIN } from "../../machine/feature-level.ts";
 import type {
@@ -193,6 +194,7 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
       ...statuses.flatMap(saturationWarnings),
       ...optionWarnings(statuses),
       ...certificateWarnings(nodes),
+      ...nodeIdWarnings(statuses),
       ...(asked.isSplitOff === true && lastBackupMs === 0 ? [NO_BACKUP_SINCE_SPLIT] : []),
       ...restoreWarnings(statuses),
       ...(upgrade === null ? [] : [upgradeWarning(upgrade, nodes, statuses)]),
@@ -223,6 +225,15 @@ function saturationWarnings({ node, saturation, agents }: NodeStatus): string[] 
     `node ${node} is saturated (${saturation.busyPercent}% busy) and receives ${saturation.commandsPercent}% of all client commands, ` +
       "so more nodes would not help; route clients by hash slot (--cluster-port) or spread them with a load balancer, " +
       `and look for a hot key if they already route by slot${throughAgents}`,
+  ];
+}
+
+function nodeIdWarnings(statuses: readonly NodeStatus[]): string[] {
+  const highest = Math.max(...statuses.map(({ highestNodeId }) => highestNodeId ?? 0));
+  if (highest === 0) return [];
+  return [
+    `the node IDs have reached ${highest} of ${NODE_ID_MAX}, and every new or replaced node needs an unused ID; ` +
+      "choose lower IDs that were never used, or plan to restore a backup into a new cluster",
   ];
 }
 
