@@ -151,7 +151,7 @@ export const STATUS_COMMAND = {
     {
       name: "before-stop",
       meaning:
-        "Waits until this node can stop without costing a group its majority, and then exits with 0. For the next two minutes, or until it restarts, the same check on other nodes counts this node as stopped.",
+        "Waits until this node can stop without costing a group its majority, and its peers have finished starting, and then exits with 0. For the next two minutes, or until it restarts, the same check on other nodes counts this node as stopped.",
     },
     {
       name: "wait",

@@ -1,8 +1,6 @@
 /** The faults of the chaos test. Each is an object that can be started and healed. */
-import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { LOG_SEGMENT_BYTES } from "../../src/base/limits.ts";
-import { untilWith } from "../support/until.ts";
 import { Application } from "./application.ts";
 import type { Cluster } from "./cluster.ts";
 import type { Cut } from "./lab.ts";
@@ -127,16 +125,6 @@ export function rollingRestart(cluster: Cluster): Fault {
         assert.is(permit.code, 0, permit.stdout + permit.stderr);
         await node.stop();
         await node.start();
-        let output = "";
-        await untilWith({ everyMs: 500 })(
-          () => `paxlock status exits with 0\n${output}`,
-          async () => {
-            const { code, stdout, stderr } = await node.runStatus();
-            output = stdout + stderr;
-            return code === 0;
-          },
-        );
-        await sleep(5_000);
       }
     },
     heal: () => Promise.resolve(),

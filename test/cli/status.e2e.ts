@@ -4,6 +4,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
+import { readStatus } from "../../src/admin/status.ts";
 import { present } from "../../src/base/assert.ts";
 import type { ClusterView } from "../../src/commands/paxos/cluster-view.ts";
 import { ManagedProcess } from "../support/managed-process.ts";
@@ -122,6 +123,8 @@ suite(
             ...(await hook.process.waitForExit(100_000)),
           }));
           const first = await Promise.race(exits);
+          const restarted = await (await cluster.node(2).client()).call("PAXOS.STATUS");
+          assert.ok((readStatus(restarted)?.uptimeMs ?? 0) >= 5_000, "node 2 has warmed up");
           const second = present(
             hooks.find(({ id }) => id !== first.id),
             "there are two hooks",

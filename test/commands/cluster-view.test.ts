@@ -2,6 +2,7 @@
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
 import { viewCluster } from "../../src/commands/paxos/cluster-view.ts";
+import { unawareOfVoter } from "../../src/cli/admin/member-text.ts";
 import { cannotServe, settledView } from "../../src/cli/admin/status.ts";
 import { ranges, table } from "../../src/cli/output/columns.ts";
 import { statusJson, statusText } from "../../src/cli/admin/status-text.ts";
@@ -62,6 +63,19 @@ suite("cli/cluster-view", (test) => {
       return /Sentinel master: (.*)/.exec(statusText(viewCluster(said(1), others)))?.[1];
     };
     assert.equal([shown(), shown(0, 0), shown(0, 3)], [undefined, "none", "node 3"]);
+  });
+
+  test("adding a node waits for the working members that still count it as a learner", () => {
+    const unaware = (...others: NodeStatus[]): number[] => {
+      const view = viewCluster(said(1), others);
+      return unawareOfVoter({ view, statuses: [said(1), ...others], draining: [] }, 3);
+    };
+    const outdated = (node: number): NodeStatus =>
+      said(node, [group(node, { members: [member(1), member(2), member(3, false)] })]);
+    assert.equal(unaware(outdated(2), outdated(3)), [2, 3]);
+    assert.equal(unaware(said(2), said(3)), []);
+    assert.equal(unaware(said(3)), []);
+    assert.equal(unaware({ ...outdated(2), diskFailure: "ENOSPC" }, said(3)), []);
   });
 
   test("differing options are a warning, not a problem", () => {

@@ -40,7 +40,8 @@ export class MemberContact {
     for (const other of others) this.#learnFrom(other);
     const view = viewCluster(status, others);
     const isBalanced = status.replicas !== undefined && (view.groups[0]?.leaseMs ?? 0) > 0;
-    return { view, draining: isBalanced ? readDraining(await client.call("PAXOS.BALANCE")) : [] };
+    const draining = isBalanced ? readDraining(await client.call("PAXOS.BALANCE")) : [];
+    return { view, statuses: [status, ...others], draining };
   }
 
   /** Sends a command once, on a connection of its own, so that {@link membership} can report progress meanwhile. */

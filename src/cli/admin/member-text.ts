@@ -1,11 +1,15 @@
 /** The output of `paxlock member`: the member list, and the progress of a change. */
+import type { NodeStatus } from "../../admin/status.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { ClusterView, ViewNode } from "../../commands/paxos/cluster-view.ts";
+import { isBehind } from "../../commands/paxos/tolerance.ts";
 import { ranges, table } from "../output/columns.ts";
 import type { PlanRow } from "../output/plan.ts";
 
 export interface Membership {
   readonly view: ClusterView;
+  /** The reports that `view` combines. */
+  readonly statuses: readonly NodeStatus[];
   /** The nodes whose replicas are being moved away before their removal. */
   readonly draining: readonly NodeId[];
 }
@@ -112,6 +116,25 @@ export function nodesText(nodes: readonly NodeId[]): string {
 /** Describes the unfinished membership changes of a node. */
 export function changesOf({ changes }: ClusterView, node: NodeId): string[] {
   return changes.filter((text) => text.startsWith(`node ${node} `));
+}
+
+/**
+ * Lists the working members that have not learned that a node votes. Until they have, they need a majority of the
+ * earlier voters, so the new one cannot make up for a failure.
+ */
+export function unawareOfVoter({ view, statuses }: Membership, id: NodeId): NodeId[] {
+  const isVoter = (member: { node: NodeId; voter: boolean }): boolean =>
+    member.node === id && member.voter;
+  const joined = view.groups.filter(({ members }) => members.some(isVoter));
+  const isUnaware = ({ node, groups }: NodeStatus): boolean =>
+    joined.some(
+      ({ group, members }) =>
+        members.some((each) => each.node === node && each.voter && !isBehind(each)) &&
+        !groups.some((own) => own.group === group && own.members.some(isVoter)),
+    );
+  return statuses
+    .filter((each) => each.diskFailure === "" && isUnaware(each))
+    .map(({ node }) => node);
 }
 
 /** Returns the share of the log that a node has copied, in percent, over the groups that it belongs to. */

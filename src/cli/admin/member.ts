@@ -30,6 +30,7 @@ import {
   memberListText,
   nodesText,
   removalPlan,
+  unawareOfVoter,
   warningsOf,
 } from "./member-text.ts";
 
@@ -120,7 +121,7 @@ class MemberChange {
   async #add(node: NodeId, address: string): Promise<void> {
     await this.#command(["PAXOS.ADDNODE", String(node), address], () => null);
     this.#say(`added node ${node} at ${address}`);
-    await this.#until(({ view }) => joiningProgress(view, node));
+    await this.#until((now) => joiningProgress(now.view, node) ?? learningProgress(now, node));
     this.#addedMs = performance.now();
     const isPlaced = this.#view.groups[0]?.hosts !== undefined;
     this.#say(
@@ -327,6 +328,13 @@ function joiningProgress(view: ClusterView, id: NodeId): string | null {
   );
   const [change = isLagging ? `node ${id} is catching up` : null] = changesOf(view, id);
   return change === null ? null : `${change} (${copiedPercent(view, id)} % of the log copied)`;
+}
+
+function learningProgress(membership: Membership, id: NodeId): string | null {
+  const unaware = unawareOfVoter(membership, id);
+  return unaware.length === 0
+    ? null
+    : `waiting for ${nodesText(unaware)} to learn that node ${id} votes`;
 }
 
 function leavingProgress({ view, draining }: Membership, id: NodeId): string | null {

@@ -4,6 +4,7 @@
  * Exits with 0 if the cluster is healthy. Prints the reasons and exits with 1 if a group has no leader, a
  * node is down, a disk rejects writes, the history is not being stored or no node responds.
  */
+import { setTimeout as sleep } from "node:timers/promises";
 import { classify } from "../../admin/errors.ts";
 import { formatEndpoint } from "../../base/address.ts";
 import type { ClusterView } from "../../commands/paxos/cluster-view.ts";
@@ -44,6 +45,9 @@ const WATCH_INTERVAL_MS = 1_000;
 /** How long the nodes are asked again while a group is changing its leader. */
 const LEADER_WAIT_MS = 2_000;
 const LEADER_POLL_MS = 100;
+
+/** How long a node needs after its start to take over groups and agents without a pause. */
+const WARM_UP_MS = 5_000;
 
 interface Asked {
   readonly address: NodeAddress;
@@ -132,11 +136,23 @@ async function beforeStop(asked: Asked): Promise<void> {
  */
 async function tryToStop({ address, timeoutMs }: Asked): Promise<string | null> {
   try {
-    return await withNode(address, askToStop, timeoutMs);
+    return await withNode(address, askAfterWarmUp, timeoutMs);
   } catch (thrown) {
     if (thrown instanceof NodeUnreachable && !thrown.isRefused) return thrown.message;
     throw thrown;
   }
+}
+
+/** Like {@link askToStop}, but waits for peers that have just started. It waits only once, because one may keep crashing. */
+async function askAfterWarmUp(client: NodeClient): Promise<string | null> {
+  const obstacle = await askToStop(client);
+  if (obstacle !== null) return obstacle;
+  const peers = await askPeers(client, await ownStatus(client));
+  const [newest] = peers.sort((a, b) => a.uptimeMs - b.uptimeMs);
+  if (newest === undefined || newest.uptimeMs >= WARM_UP_MS) return null;
+  process.stdout.write(`waiting: node ${newest.node} has only just started\n`);
+  await sleep(WARM_UP_MS - newest.uptimeMs);
+  return askToStop(client);
 }
 
 /** Returns the reason why the node must keep running, or null. */
