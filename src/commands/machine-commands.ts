@@ -13,7 +13,7 @@ import { limitError } from "../machine/operations/table.ts";
 import { NOT_ALLOWED_IN_SCRIPT } from "./plans.ts";
 import type { Parsed } from "./spec.ts";
 import { refusing } from "./spec.ts";
-import { isForTenants } from "./access/tenant-access.ts";
+import { isAllowed } from "./traits.ts";
 import type { Command } from "./table.ts";
 import { ALL, asSent, commandNamed, hasArity, lookup } from "./table.ts";
 
@@ -41,7 +41,7 @@ export const machineCommands: MachineCommands = {
     const { spec, write, inScripts } = command;
     if (!hasArity(spec, args.length, level)) return WRONG_ARITY;
     if (!inScripts) return NOT_ALLOWED_IN_SCRIPT;
-    if (isTenantDatabase(db) && !isForTenants(spec)) return NOT_ALLOWED_IN_SCRIPT;
+    if (isTenantDatabase(db) && !isAllowed(spec, "tenant")) return NOT_ALLOWED_IN_SCRIPT;
     const denial = access === undefined ? null : accessOf(access).denial(spec, args);
     if (denial !== null) return { kind: "reply", reply: errors.DENIED_IN_SCRIPT[denial.reason] };
     if (spec.run !== undefined) return fromParsed(asSent(command, args, db), write);

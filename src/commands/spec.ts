@@ -9,13 +9,18 @@ import type { Plan } from "./plan.ts";
 import { help } from "./plans.ts";
 import type { ServerPort } from "./server-port.ts";
 import type { Session } from "./session.ts";
+import type { MoveKind, Restriction, Trait } from "./traits.ts";
 
 /**
  * A command or subcommand: its metadata and its handlers. A handler is called only if the arity is correct. `args[0]`
  * is the command name as the client sent it, and `args[1]` is the name of a subcommand.
  */
-export interface CommandSpec extends CommandMetadata {
+export type CommandSpec = Definition & (Planned | Unplanned);
+
+interface Definition extends CommandMetadata {
   readonly subcommands?: readonly CommandSpec[];
+  readonly allowed?: readonly Restriction[];
+  readonly traits?: readonly Trait[];
   /**
    * Validates and executes a data command that is logged verbatim. A write runs on every replica when its log entry is
    * applied; a read runs only on the node that serves it.
@@ -32,8 +37,19 @@ export interface CommandSpec extends CommandMetadata {
   readonly level?: number;
   /** For a command with `run`: true if the call may renew a lease, so that a tenant's RATE must not refuse it. */
   readonly renews?: (args: readonly string[]) => boolean;
+}
+
+export interface Planned {
   /** Plans a command that needs the session, the server or several groups. It takes precedence over `run` and `parse`. */
-  readonly plan?: (args: readonly string[], session: Session, server: ServerPort) => Plan;
+  readonly plan: (args: readonly string[], session: Session, server: ServerPort) => Plan;
+  /** A function is called only if the arity is correct. */
+  readonly onMove: MoveKind | ((args: readonly string[]) => MoveKind);
+}
+
+/** A command without a plan is one operation on keys of the caller's database: it is `plain`, and tenants may run it. */
+interface Unplanned {
+  readonly plan?: undefined;
+  readonly onMove?: undefined;
 }
 
 export type Parsed = Operation | ErrorReply | RefusedIfPresent;
@@ -65,10 +81,11 @@ export const CONTAINER = {
 export function helpSubcommand(
   parent: string,
   lines: readonly string[],
-): Omit<CommandSpec, "group" | "since"> {
+): Omit<Definition, "group" | "since"> & Planned {
   return {
     name: `${parent}|help`,
     arity: 2,
+    onMove: "plain",
     flags: ["loading", "stale"],
     summary: "Prints the subcommands",
     complexity: "O(1)",

@@ -71,13 +71,13 @@ import { requestError, script } from "../machine/operations/fields.ts";
 import { limitError } from "../machine/operations/table.ts";
 import { ADMIN_COMMANDS } from "./paxos/table.ts";
 import { answer } from "./plans.ts";
-import { isRestricted, pubsubSpecs, WHILE_SUBSCRIBED } from "./redis/pubsub.ts";
+import { isRestricted, pubsubSpecs } from "./redis/pubsub.ts";
 import { redirection } from "./redis/redirect.ts";
 import { scanSpecs } from "./data/scan.ts";
 import { scriptSpec } from "./redis/script.ts";
 import { serverStateSpecs } from "./redis/server-state.ts";
 import { oldSetSpecs } from "./data/set-old.ts";
-import { isSentinelCommand, isOpenDiscovery, sentinelSpec } from "./redis/sentinel.ts";
+import { isOpenDiscovery, sentinelSpec } from "./redis/sentinel.ts";
 import { setSpec } from "./data/set.ts";
 import { setrangeSpec } from "./data/setrange.ts";
 import { slowlogSpec } from "./redis/slowlog.ts";
@@ -86,8 +86,9 @@ import { refusing } from "./spec.ts";
 import { noteSelect, refusedSelectError } from "./access/refused-select.ts";
 import { tenantCallSpec } from "./access/tenant-call.ts";
 import { tenantSpec } from "./access/tenant.ts";
-import { isForTenants } from "./access/tenant-access.ts";
-import { isQueued, queue, refuse, transactionSpecs } from "./redis/transaction.ts";
+import type { MoveKind } from "./traits.ts";
+import { hasTrait, isAllowed } from "./traits.ts";
+import { queue, refuse, transactionSpecs } from "./redis/transaction.ts";
 import { ttlSpecs } from "./data/ttl.ts";
 import { mayRun } from "./access/unconfirmed-users.ts";
 
@@ -173,10 +174,14 @@ function byGroupAndName(one: CommandSpec, other: CommandSpec): number {
 /** A command definition with its flags decoded and its subcommands indexed, for fast dispatch. */
 export interface Command {
   readonly spec: CommandSpec;
+  /** The container of a subcommand. For any other command, this is `spec`. */
+  readonly root: CommandSpec;
   /** True if the command may run before AUTH. */
   readonly beforeAuth: boolean;
   /** True if Redis flags the command as a write. Read-only scripts may not call it. */
   readonly write: boolean;
+  /** Like `write`, but also true for scripts, transactions and messages. */
+  readonly mayWrite: boolean;
   readonly inScripts: boolean;
   /** True if the command uses the keys or channels of the connection's database. */
   readonly usesData: boolean;
@@ -190,33 +195,35 @@ const MANAGEMENT_GROUPS: readonly CommandSpec["group"][] = [
 ];
 
 /** Contains each name in lower and in upper case, so that looking up these common spellings allocates no string. */
-const BY_NAME = byName(ALL, (spec) => spec.name);
+const BY_NAME = byName(ALL, null);
 
 const NAME_LENGTH_MAX = 32;
 
 function byName(
   specs: readonly CommandSpec[],
-  nameOf: (spec: CommandSpec) => string,
+  container: CommandSpec | null,
 ): ReadonlyMap<string, Command> {
   const map = new Map<string, Command>();
   for (const spec of specs) {
     const command: Command = {
       spec,
+      root: container ?? spec,
       beforeAuth: spec.flags.includes("no_auth"),
       write: spec.flags.includes("write"),
+      mayWrite: spec.flags.includes("write") || hasTrait(spec, "may-write"),
       inScripts: !spec.flags.includes("noscript"),
       usesData: !MANAGEMENT_GROUPS.includes(spec.group) && !spec.name.startsWith("script|"),
-      whileSubscribed: WHILE_SUBSCRIBED.has(spec.name),
-      subcommands: spec.subcommands === undefined ? null : byName(spec.subcommands, subcommandName),
+      whileSubscribed: isAllowed(spec, "subscribed"),
+      subcommands: spec.subcommands === undefined ? null : byName(spec.subcommands, spec),
     };
-    map.set(nameOf(spec), command);
-    map.set(nameOf(spec).toUpperCase(), command);
+    map.set(ownName(spec), command);
+    map.set(ownName(spec).toUpperCase(), command);
   }
   return map;
 }
 
 /** Returns `kill` for `client|kill`. */
-function subcommandName(spec: CommandSpec): string {
+function ownName(spec: CommandSpec): string {
   return spec.name.slice(spec.name.indexOf("|") + 1);
 }
 
@@ -250,6 +257,20 @@ export function hasArity(spec: CommandSpec, length: number, level = FEATURE_LEVE
   return arity >= 0 ? length === arity : length >= -arity;
 }
 
+/** Returns what a move of the connection does to this call. A call that is only queued is `plain`. */
+export function moveKindOf(
+  command: Command | null,
+  args: readonly string[],
+  session: Session,
+): MoveKind {
+  if (command === null) return "plain";
+  const { spec } = command;
+  if (session.transaction !== null && !hasTrait(spec, "immediate")) return "plain";
+  const { onMove = "plain" } = spec;
+  if (typeof onMove === "string") return onMove;
+  return hasArity(spec, args.length) ? onMove(args) : "plain";
+}
+
 /** Builds the operation for a command that is logged verbatim, as the client sent it. */
 export function asSent(
   { spec, write }: Command,
@@ -268,7 +289,7 @@ export function planCommand(
   byExec = false,
 ): Plan {
   const command = lookup(args);
-  if (session.listener === "sentinel" && command !== null && !isSentinelCommand(command.spec)) {
+  if (session.listener === "sentinel" && command !== null && !isAllowed(command.root, "sentinel")) {
     return answer(errors.unknownCommand(args));
   }
   if (command === null) {
@@ -289,7 +310,7 @@ export function planCommand(
   }
   const { transaction } = session;
   const { spec } = command;
-  if (transaction !== null && isQueued(spec)) return queue(transaction, args);
+  if (transaction !== null && !hasTrait(spec, "immediate")) return queue(transaction, args);
   if (server.monitors.isOn && !byExec) {
     const queued = spec.name === "exec" ? (transaction?.commands ?? []) : [];
     for (const one of [...queued, args]) {
@@ -313,7 +334,7 @@ function admissionError(
   session.lastCommand = spec.name;
   if (!hasArity(spec, args.length)) return errors.wrongArity(spec.name);
   if (!command.beforeAuth && needsLogin(session, server)) {
-    if (!isOpenDiscovery(spec.name, session, server)) return errors.NO_AUTH;
+    if (!isDiscovery(spec, session, server)) return errors.NO_AUTH;
   }
   if (args.length - 1 > WRITE_ARGUMENTS_MAX && server.nodes() > 1) {
     if (command.write || spec.group === "scripting") return errors.TOO_MANY_WRITE_ARGUMENTS;
@@ -327,7 +348,7 @@ function admissionError(
     if (restore !== null) return restore === "loading" ? SLOTS_LOADING : errors.AWAITING_RESTORE;
     session.usesData = true;
   }
-  if (!mayRun(server.usersState(session.user), spec.name)) return errors.USERS_UNCONFIRMED;
+  if (!mayRun(server.usersState(session.user), spec)) return errors.USERS_UNCONFIRMED;
   // Tenant databases need no feature-level check, because every group knows a tenant before a user can log in to it.
   const isRedlock = session.db >= DATABASES && !isTenantDatabase(session.db);
   if (isRedlock && server.featureLevel() < FEATURES.redlockDatabases) {
@@ -343,8 +364,12 @@ interface Caller {
   readonly byExec: boolean;
 }
 
+function isDiscovery(spec: CommandSpec, session: Session, server: ServerPort): boolean {
+  return isOpenDiscovery(session, server) && isAllowed(spec, "discovery");
+}
+
 function tenantError({ spec }: Command): ErrorReply | null {
-  return isForTenants(spec) ? null : errors.notForTenants(spec.name);
+  return isAllowed(spec, "tenant") ? null : errors.notForTenants(spec.name);
 }
 
 /** Checks the user's ACL permissions. Records a denial in ACL LOG and returns its error; returns null if allowed. */
@@ -354,7 +379,7 @@ export function denialOf(
   { session, server, byExec }: Caller,
 ): ErrorReply | null {
   const denial = session.access?.denial(spec, args) ?? null;
-  if (denial === null || isOpenDiscovery(spec.name, session, server)) return null;
+  if (denial === null || isDiscovery(spec, session, server)) return null;
   const context = byExec ? "multi" : contextOf(session);
   server.aclLog.note({ ...denial, context, user: session.user }, session, server);
   return byExec ? errors.DENIED_BY_EXEC[denial.reason] : errors.notPermitted(denial);

@@ -7,7 +7,6 @@ import { isLoopback } from "../base/address.ts";
 import { HTTP_BODY_BYTES_MAX, HTTP_HEAD_BYTES_MAX, KEY_BYTES_MAX } from "../base/limits.ts";
 import { DEFAULT_USER } from "../commands/access/acl-user.ts";
 import { infoSpec } from "../commands/redis/info.ts";
-import { mayRun } from "../commands/access/unconfirmed-users.ts";
 import type { Settings } from "../config/settings.ts";
 import { listenerOptions, secureListener, type ClientTls } from "../transport/tls.ts";
 import { readiness, READINESS_QUERY, voting, type Phase } from "./health.ts";
@@ -262,7 +261,8 @@ export class HttpServer {
     const { url = "" } = request.routeOptions;
     // The dispatcher restricts the routes that send commands. Lock activity does not pass through it.
     const usersState = directory.usersState(DEFAULT_USER);
-    if (!mayRun(usersState, url === "/v1/activity" ? "lock.list" : "auth")) return STARTING;
+    if (usersState === "catching-up" || (usersState !== "confirmed" && url === "/v1/activity"))
+      return STARTING;
     const user = logIn(request, directory);
     if (user === null) return foreignUserProblem(request, directory) ?? NEEDS_PASSWORD;
     this.#connections.used(request.socket, user.tenant?.name ?? null);

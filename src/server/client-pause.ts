@@ -115,9 +115,7 @@ function mayWrite(args: readonly string[], scripts: Scripts): boolean {
   const command = lookup(args);
   const name = command?.spec.name;
   if (name === "tenant|call") return lookup(args.slice(3))?.write === true;
-  if (name !== "eval" && name !== "evalsha") {
-    return command?.write === true || name === "publish" || name === "spublish";
-  }
+  if (name !== "eval" && name !== "evalsha") return command?.mayWrite === true;
   const [, script = ""] = args;
   const shebang = readShebang(
     name === "eval" ? script : (scripts.script(script.toLowerCase()) ?? ""),

@@ -7,6 +7,7 @@
 import type { Millis } from "../base/ids.ts";
 import type { Clock } from "../base/ports.ts";
 import { lookup } from "../commands/table.ts";
+import { isAllowed } from "../commands/traits.ts";
 import type { Connection, ConnectionHost } from "./connection.ts";
 
 /** The time for a client to read its last reply. Closing proves that sooner, but pools do not watch idle connections. */
@@ -14,12 +15,6 @@ const READ_MS: Millis = 100;
 
 /** How long a client that reads slowly may delay the move of all other clients. */
 const SLOW_READER_MS: Millis = 1_000;
-
-/** The commands that health checks and `paxlock member` need, in addition to PAXOS.*. All are safe to repeat. */
-const STILL_SERVED: ReadonlySet<string> = new Set([
-  ...["auth", "hello", "select", "client", "command", "quit"],
-  ...["ping", "info", "role", "config", "shutdown"],
-]);
 
 export class Evacuation {
   readonly #clock: Clock;
@@ -57,9 +52,9 @@ export class Evacuation {
     connection: Connection,
     host: Pick<ConnectionHost, "dispatch">,
   ): boolean {
-    const name = lookup(args)?.spec.name.split("|", 1)[0];
-    if (name === undefined || connection.session.listener === "sentinel") return false;
-    if (name.startsWith("paxos.") || STILL_SERVED.has(name)) return false;
+    const spec = lookup(args)?.root;
+    if (spec === undefined || connection.session.listener === "sentinel") return false;
+    if (spec.name.startsWith("paxos.") || isAllowed(spec, "evacuation")) return false;
     this.#delayed.add(connection);
     connection.holdBack(() => host.dispatch(args, connection));
     return true;

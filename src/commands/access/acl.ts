@@ -19,7 +19,7 @@ import { findUser, removeUser, userNames, writeUser } from "../../machine/users.
 import type { CommandNames } from "./access.ts";
 import { CATEGORIES, commandRuleFault, deniesFirstArgument } from "./access.ts";
 import { DEFAULT_USER, isReservedRule, nodePasswordRule, User, userOf } from "./acl-user.ts";
-import { parseInteger } from "../arguments.ts";
+import { isWord, parseInteger } from "../arguments.ts";
 import type { Catalog } from "../redis/command.ts";
 import { categoriesOf } from "../redis/command-info.ts";
 import * as errors from "../error-replies.ts";
@@ -29,7 +29,7 @@ import type { ServerPort } from "../server-port.ts";
 import type { Session } from "../session.ts";
 import type { CommandSpec } from "../spec.ts";
 import { CONTAINER, helpSubcommand } from "../spec.ts";
-import { isForTenants } from "./tenant-access.ts";
+import { isAllowed } from "../traits.ts";
 
 const LOG_COUNT_DEFAULT = 10;
 
@@ -254,7 +254,7 @@ function planDryRun(args: readonly string[], catalog: Catalog): Plan {
     const spec = catalog.called(call);
     if (spec === null) return errors.commandNotFound(call[0] ?? "");
     if (!catalog.hasArity(spec, call.length)) return errors.wrongArity(spec.name);
-    const isOthers = user.tenant !== null && !isForTenants(spec);
+    const isOthers = user.tenant !== null && !isAllowed(spec, "tenant");
     const denial = isOthers
       ? ({ reason: "command", object: spec.name } as const)
       : user.access.denial(spec, call);
@@ -348,6 +348,8 @@ export function aclSpec(catalog: Catalog): CommandSpec {
         ...ofAll,
         name: "acl|cat",
         arity: -2,
+        onMove: "plain",
+        allowed: ["tenant"],
         summary: "Returns the commands of a category, or all categories",
         arguments: [{ name: "category", type: "string", optional: true }],
         plan: (args) => planCategories(args, catalog),
@@ -356,6 +358,7 @@ export function aclSpec(catalog: Catalog): CommandSpec {
         ...ofAdmins,
         name: "acl|deluser",
         arity: -3,
+        onMove: "tied",
         summary: "Removes users and closes their connections; counts those that were there",
         complexity: "O(N) in the number of users given",
         arguments: [{ ...USER_NAME, multiple: true }],
@@ -370,6 +373,7 @@ export function aclSpec(catalog: Catalog): CommandSpec {
         ...ofAdmins,
         name: "acl|dryrun",
         arity: -4,
+        onMove: "plain",
         summary: "Tells whether a user may execute a command, which is not executed",
         since: "7.0.0",
         complexity: "O(1).",
@@ -384,6 +388,8 @@ export function aclSpec(catalog: Catalog): CommandSpec {
         ...ofAll,
         name: "acl|genpass",
         arity: -2,
+        onMove: "plain",
+        allowed: ["tenant"],
         summary: "Returns a random password",
         arguments: [{ name: "bits", type: "integer", optional: true }],
         plan: (args, _, server) => planPassword(args, server),
@@ -392,6 +398,7 @@ export function aclSpec(catalog: Catalog): CommandSpec {
         ...ofAdmins,
         name: "acl|getuser",
         arity: 3,
+        onMove: "plain",
         summary: "Returns the flags, the hashed passwords and the rules of a user",
         complexity: "O(N) in the number of rules of the user",
         arguments: [USER_NAME],
@@ -402,6 +409,7 @@ export function aclSpec(catalog: Catalog): CommandSpec {
         ...ofAdmins,
         name: "acl|list",
         arity: 2,
+        onMove: "plain",
         summary: "Returns all users as lines of rules",
         complexity: "O(N) in the number of users",
         run: (keyspace) =>
@@ -412,6 +420,7 @@ export function aclSpec(catalog: Catalog): CommandSpec {
         ...ofAdmins,
         name: "acl|log",
         arity: -2,
+        onMove: ([, , word = ""]) => (isWord(word, "reset") ? "tied" : "plain"),
         summary: "Returns what this node has refused to users, or forgets it",
         complexity: "O(N) in the number of entries",
         arguments: [
@@ -431,6 +440,7 @@ export function aclSpec(catalog: Catalog): CommandSpec {
         ...ofAdmins,
         name: "acl|setuser",
         arity: -3,
+        onMove: "tied",
         summary: "Creates a user, or changes one by rules: all of them, or none",
         complexity: "O(N) in the number of rules",
         arguments: [USER_NAME, { name: "rule", type: "string", optional: true, multiple: true }],
@@ -441,6 +451,7 @@ export function aclSpec(catalog: Catalog): CommandSpec {
         ...ofAdmins,
         name: "acl|users",
         arity: 2,
+        onMove: "plain",
         summary: "Returns the names of all users",
         complexity: "O(N) in the number of users",
         plan: () => planUsers((name) => name),
@@ -449,10 +460,12 @@ export function aclSpec(catalog: Catalog): CommandSpec {
         ...ofAll,
         name: "acl|whoami",
         arity: 2,
+        onMove: "plain",
+        allowed: ["tenant", "no-majority"],
         summary: "Returns the user of this connection",
         plan: (_args, session: Session) => answer(session.user),
       },
-      { ...shape, ...helpSubcommand("acl", HELP_LINES) },
+      { ...shape, ...helpSubcommand("acl", HELP_LINES), allowed: ["tenant"] },
     ],
   };
 }

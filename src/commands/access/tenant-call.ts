@@ -40,6 +40,8 @@ export function tenantCallSpec(catalog: Catalog, planCommand: Planner): CommandS
   return {
     name: "tenant|call",
     arity: -4,
+    onMove: (args) =>
+      catalog.called(args.slice(3))?.flags.includes("write") === true ? "tied" : "plain",
     flags: ["admin", "noscript"],
     group: "paxos",
     since: "0.7.0",

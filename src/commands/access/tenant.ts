@@ -281,6 +281,7 @@ export const tenantSpec = {
       ...ofAdmins,
       name: "tenant|del",
       arity: 3,
+      onMove: "tied",
       summary: "Deletes a tenant and all its keys. The tenant must have no users",
       complexity: "O(N) in the number of users",
       arguments: [NAME],
@@ -291,6 +292,7 @@ export const tenantSpec = {
       ...ofAdmins,
       name: "tenant|get",
       arity: 3,
+      onMove: "plain",
       summary: "Returns the limits of a tenant",
       arguments: [NAME],
       plan: ([, , name = ""], _session, server) => planShow(name, server, limitsReply),
@@ -299,6 +301,7 @@ export const tenantSpec = {
       ...ofAdmins,
       name: "tenant|list",
       arity: 2,
+      onMove: "plain",
       summary: "Returns the limits of all tenants",
       run: (keyspace) =>
         tenantNames(keyspace).map((name) => [name, recordReply(findTenant(keyspace, name))]),
@@ -308,6 +311,7 @@ export const tenantSpec = {
       ...ofAdmins,
       name: "tenant|set",
       arity: -3,
+      onMove: "tied",
       summary: "Creates a tenant or changes its limits. A value of 0 removes a limit",
       arguments: [
         NAME,
@@ -326,6 +330,7 @@ export const tenantSpec = {
       ...ofAdmins,
       name: "tenant|usage",
       arity: -2,
+      onMove: "plain",
       summary:
         "Returns the requests per second, locks, waiters and bytes that tenants use, and their load in the fair queue",
       arguments: [{ ...NAME, optional: true }],

@@ -4,20 +4,11 @@
  * While the node is catching up, nobody can log in. Without a majority that would lock administrators out, so the
  * stored users may then log in, but only to inspect and stop this node.
  */
+import type { CommandSpec } from "../spec.ts";
+import { isAllowed } from "../traits.ts";
 
 export type UsersState = "confirmed" | "catching-up" | "no-majority";
 
-const ALWAYS: ReadonlySet<string> = new Set(["ping", "quit", "paxos.health"]);
-
-/** None of these commands reads keys or changes the cluster. */
-const WITHOUT_MAJORITY: ReadonlySet<string> = new Set([
-  ...["auth", "hello", "reset", "select", "echo", "time", "command", "command|docs", "acl|whoami"],
-  ...["client|id", "client|info", "client|list", "client|setinfo", "client|setname"],
-  ...["info", "role", "config|get", "paxos.status", "shutdown"],
-]);
-
-/** `command` is the name of a command definition, such as `config|get`. */
-export function mayRun(state: UsersState, command: string): boolean {
-  if (state === "confirmed" || ALWAYS.has(command)) return true;
-  return state === "no-majority" && WITHOUT_MAJORITY.has(command);
+export function mayRun(state: UsersState, spec: CommandSpec): boolean {
+  return state === "confirmed" || isAllowed(spec, state);
 }

@@ -17,7 +17,7 @@ import type { Plan } from "../plan.ts";
 import { answer } from "../plans.ts";
 import { parseScore } from "./scores.ts";
 import type { Session } from "../session.ts";
-import type { CommandSpec } from "../spec.ts";
+import type { CommandSpec, Planned } from "../spec.ts";
 import { countedKeys, keyAt, KEYS, oneOf, SOURCE_AND_DESTINATION, token } from "../spec.ts";
 
 const INT64_MAX = 2 ** 63;
@@ -95,8 +95,10 @@ function moving(
 }
 
 /** Builds the handlers of a blocking pop. In a script, the command does not block. */
-function waiting(parse: Parse): Pick<CommandSpec, "plan" | "script"> {
+function waiting(parse: Parse): Planned & Pick<CommandSpec, "allowed" | "script"> {
   return {
+    onMove: "blocking",
+    allowed: ["tenant"],
     plan: (args, session) => planWait(parse, args, session),
     script: (args, db): ScriptCommand => {
       const asked = parse(args);

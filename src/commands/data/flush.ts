@@ -45,6 +45,8 @@ export const flushSpecs: readonly CommandSpec[] = [
   {
     ...shape,
     name: "flushdb",
+    onMove: "tied",
+    allowed: ["tenant"],
     summary: "Deletes all keys of the database: every lock in it is free",
     plan: (args, session) => planFlush(args, session.db),
     script: (args, db) => inScript(planFlush(args, db)),
@@ -52,6 +54,8 @@ export const flushSpecs: readonly CommandSpec[] = [
   {
     ...shape,
     name: "flushall",
+    onMove: "tied",
+    allowed: ["tenant"],
     summary: "Deletes all keys of all databases: every lock is free",
     plan: (args, session) => planFlush(args, allOf(session.db)),
     script: (args, db) => inScript(planFlush(args, allOf(db))),

@@ -70,6 +70,7 @@ export const objectSpec = {
     },
     {
       ...helpSubcommand("object", HELP_LINES),
+      allowed: ["tenant"],
       group: "generic",
       since: "6.2.0",
     },

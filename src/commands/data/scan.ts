@@ -147,6 +147,8 @@ export const scanSpecs: readonly CommandSpec[] = [
   {
     name: "scan",
     arity: -2,
+    onMove: "plain",
+    allowed: ["tenant"],
     flags: ["readonly"],
     tips: ["nondeterministic_output", "request_policy:special"],
     group: "generic",
@@ -167,6 +169,8 @@ export const scanSpecs: readonly CommandSpec[] = [
   {
     name: "keys",
     arity: 2,
+    onMove: "plain",
+    allowed: ["tenant"],
     flags: ["readonly"],
     categories: ["keyspace", "dangerous"],
     tips: ["request_policy:all_shards", "nondeterministic_output_order"],
@@ -183,6 +187,8 @@ export const scanSpecs: readonly CommandSpec[] = [
   {
     name: "randomkey",
     arity: 1,
+    onMove: "plain",
+    allowed: ["tenant"],
     flags: ["readonly"],
     tips: ["request_policy:all_shards", "nondeterministic_output"],
     group: "generic",
@@ -196,6 +202,8 @@ export const scanSpecs: readonly CommandSpec[] = [
   {
     name: "dbsize",
     arity: 1,
+    onMove: "plain",
+    allowed: ["tenant"],
     flags: ["readonly", "fast"],
     categories: ["keyspace"],
     tips: ["request_policy:all_shards", "response_policy:agg_sum"],

@@ -49,6 +49,8 @@ function inScript(args: readonly string[], db: number): ScriptCommand {
 export const lockAcquireAllSpec = {
   name: "lock.acquireall",
   arity: -5,
+  onMove: "pinning",
+  allowed: ["tenant"],
   flags: ["write", "denyoom", "blocking", "movablekeys"],
   keySpecs: [countedKeys(1, ["RW", "access", "update"])],
   group: "lock",

@@ -50,6 +50,8 @@ function inScript(args: readonly string[], db: number): ScriptCommand {
 export const lockAcquireSpec = {
   name: "lock.acquire",
   arity: -4,
+  onMove: "pinning",
+  allowed: ["tenant"],
   flags: ["write", "denyoom", "blocking"],
   keySpecs: [keyAt(1, ["RW", "access", "update"])],
   group: "lock",

@@ -55,6 +55,8 @@ export const lockBreakSpecs: readonly CommandSpec[] = [
   {
     ...shape,
     name: "lock.revoke",
+    onMove: "plain",
+    allowed: ["tenant"],
     keySpecs: [keyAt(1, ["RW", "access", "update"])],
     summary:
       "Asks the holders to release a lock. Returns the number of holders, or 0 if none of them has TOKEN",
@@ -64,6 +66,8 @@ export const lockBreakSpecs: readonly CommandSpec[] = [
   {
     ...shape,
     name: "lock.break",
+    onMove: "plain",
+    allowed: ["tenant"],
     keySpecs: [keyAt(1, ["RW", "access", "delete"])],
     summary:
       "Releases a lock by force. Returns the number of former holders, or 0 if none of them has TOKEN",

@@ -53,6 +53,8 @@ export const HELP_LINES: readonly string[] = [
 export const lockHelpSpec = {
   name: "lock.help",
   arity: 1,
+  onMove: "plain",
+  allowed: ["tenant"],
   flags: ["loading", "stale"],
   categories: ["connection"],
   group: "lock",

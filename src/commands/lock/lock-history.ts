@@ -214,6 +214,8 @@ export function lockHistorySpec(catalog: Catalog): CommandSpec {
     ...METADATA,
     level: FEATURES.history,
     // Running behind a pipeline barrier limits a connection to one history query at a time.
+    onMove: "plain",
+    allowed: ["tenant"],
     plan: (args, session, server) => ({
       kind: "alone",
       plan: () => planHistory(args, { session, server, catalog }),

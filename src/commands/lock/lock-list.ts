@@ -66,6 +66,8 @@ function planList(args: readonly string[], db: number, server: ServerPort | null
 export const lockListSpec = {
   name: "lock.list",
   arity: -1,
+  onMove: "plain",
+  allowed: ["tenant"],
   flags: ["readonly"],
   revealedKeys: (args) => {
     const given = readOptions(args, 1, OPTIONS);

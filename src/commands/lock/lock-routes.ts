@@ -37,6 +37,8 @@ function routesReply(db: number, server: ServerPort): Reply {
 export const lockRoutesSpec: CommandSpec = {
   name: "lock.routes",
   arity: 1,
+  onMove: "plain",
+  allowed: ["tenant"],
   flags: ["readonly", "noscript"],
   tips: ["nondeterministic_output"],
   group: "lock",

@@ -16,6 +16,8 @@ function planSession(args: readonly string[]): Plan {
 export const lockSessionSpec = {
   name: "lock.session",
   arity: -1,
+  onMove: "pinning",
+  allowed: ["tenant"],
   flags: ["noscript"],
   categories: ["connection"],
   tips: ["nondeterministic_output"],

@@ -125,6 +125,8 @@ export const lockTicketSpec = {
   ...shape,
   name: "lock.ticket",
   arity: -2,
+  onMove: "pinning",
+  allowed: ["tenant"],
   flags: ["write", "noscript", "blocking"],
   summary:
     "Returns a map with the state of an ASYNC lock request, or nil for an unknown ticket. Calling LOCK.TICKET also claims a granted lock, which would otherwise pass to the next waiter",
@@ -148,6 +150,8 @@ export const lockCancelSpec = {
   ...shape,
   name: "lock.cancel",
   arity: 2,
+  onMove: "tied",
+  allowed: ["tenant"],
   flags: ["write", "noscript"],
   summary:
     "Cancels an ASYNC lock request, and releases the lock if it was granted but not yet claimed. Returns a map with the ticket's state, or nil for an unknown ticket",

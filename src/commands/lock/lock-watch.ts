@@ -45,6 +45,8 @@ function isNewer(reply: Reply, version: number): boolean {
 export const lockWatchSpec = {
   name: "lock.watch",
   arity: -3,
+  onMove: "blocking",
+  allowed: ["tenant"],
   flags: ["readonly", "blocking"],
   keySpecs: [keyAt(1, ["RO", "access"])],
   group: "lock",

@@ -10,7 +10,8 @@ import type { CommandMetadata } from "../metadata.ts";
 import type { Plan } from "../plan.ts";
 import { answer } from "../plans.ts";
 import type { ServerPort } from "../server-port.ts";
-import type { CommandSpec } from "../spec.ts";
+import type { CommandSpec, Planned } from "../spec.ts";
+import type { MoveKind } from "../traits.ts";
 import type { AdminPort } from "./admin-port.ts";
 
 /** Returned instead of a reply, to route and run the command again on the next tick. */
@@ -41,11 +42,11 @@ export interface AdminHandler<Input = unknown, Port = AdminPort> {
 }
 
 /** An entry of the table. A command without a handler is executed by its `plan`, like a data command. */
-export interface AdminSpec extends CommandSpec {
+export type AdminSpec = CommandSpec & {
   /** True if a successful call is recorded in the history. */
   readonly isAudited: (args: readonly string[]) => boolean;
   readonly handler?: AdminHandler;
-}
+};
 
 export const ADMIN_METADATA = {
   flags: ["admin", "noscript", "loading", "stale"],
@@ -57,7 +58,8 @@ interface Definition<Input>
   extends
     AdminHandler<Input>,
     Omit<CommandMetadata, keyof typeof ADMIN_METADATA | "subcommands">,
-    Pick<AdminSpec, "level" | "isAudited"> {
+    Pick<AdminSpec, "level" | "allowed" | "isAudited">,
+    Pick<Planned, "onMove"> {
   /** Runs first, and only on the client's node. A plan that it returns replaces the command. */
   readonly intercept?: (args: readonly string[], server: ServerPort) => Plan | null;
 }
@@ -72,6 +74,7 @@ export function adminCommand<Input>(definition: Definition<Input>): AdminSpec {
   return {
     ...ADMIN_METADATA,
     ...metadata,
+    onMove: definition.onMove,
     handler: definition as AdminHandler,
     plan: (args, _session, server) => intercept?.(args, server) ?? dispatch(args),
   };
@@ -91,4 +94,9 @@ export function parseNodeId(text: string): NodeId | ErrorReply {
 
 export function hasArguments(args: readonly string[]): boolean {
   return args.length > 1;
+}
+
+/** For a command that only reports if it has no arguments. */
+export function tiedWithArguments(args: readonly string[]): MoveKind {
+  return hasArguments(args) ? "tied" : "plain";
 }

@@ -9,7 +9,7 @@ import { isWord } from "../arguments.ts";
 import * as errors from "../error-replies.ts";
 import { parseBounded, readOptions } from "../lock/lock-arguments.ts";
 import { token } from "../spec.ts";
-import { adminCommand, hasArguments } from "./definition.ts";
+import { adminCommand, hasArguments, tiedWithArguments } from "./definition.ts";
 
 /**
  * The longest time for which recovered slots may be frozen. A freeze cannot be shortened, so a higher value is rejected
@@ -136,6 +136,7 @@ function freezeWarning({ holdMs }: AbandonedGroup): string {
 export const abandonSpec = adminCommand({
   name: "paxos.abandon",
   arity: -1,
+  onMove: tiedWithArguments,
   since: "0.5.0",
   complexity: "O(N) in the number of nodes and groups; the keys are loaded afterwards",
   level: FEATURES.abandon,

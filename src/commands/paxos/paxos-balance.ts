@@ -7,11 +7,12 @@ import { FEATURES } from "../../machine/feature-level.ts";
 import { isWord } from "../arguments.ts";
 import * as errors from "../error-replies.ts";
 import { oneOf, token } from "../spec.ts";
-import { adminCommand, hasArguments, RETRY } from "./definition.ts";
+import { adminCommand, hasArguments, RETRY, tiedWithArguments } from "./definition.ts";
 
 export const balanceSpec = adminCommand({
   name: "paxos.balance",
   arity: -1,
+  onMove: tiedWithArguments,
   since: "0.3.0",
   complexity: "O(N) in the number of nodes",
   level: FEATURES.placement,

@@ -25,7 +25,7 @@ import { answer } from "../plans.ts";
 import type { ServerPort } from "../server-port.ts";
 import { token } from "../spec.ts";
 import type { AdminSpec } from "./definition.ts";
-import { ADMIN_METADATA, hasArguments } from "./definition.ts";
+import { ADMIN_METADATA, hasArguments, tiedWithArguments } from "./definition.ts";
 
 function planMapOperation(operation: Operation, finish: (reply: Reply) => Reply): GroupPlan {
   return {
@@ -257,6 +257,7 @@ export const moveSpecs: readonly AdminSpec[] = [
     ...shape,
     name: "paxos.groups",
     arity: -1,
+    onMove: tiedWithArguments,
     summary:
       "Lists the groups, their hash slots and, with placement, their hosts. With a count, changes the number of groups and moves all keys out of removed groups. SPREAD distributes the hash slots evenly across the groups",
     arguments: [
@@ -269,6 +270,7 @@ export const moveSpecs: readonly AdminSpec[] = [
     ...shape,
     name: "paxos.move",
     arity: -3,
+    onMove: "tied",
     summary: "Starts moving hash slots, keys or a tenant to another group. Returns the move's ID",
     arguments: [
       { name: "name", type: "string", token: "KEY", optional: true },
@@ -282,6 +284,7 @@ export const moveSpecs: readonly AdminSpec[] = [
     ...shape,
     name: "paxos.moves",
     arity: 1,
+    onMove: "plain",
     summary: "Lists active and recent moves with their progress",
     plan: (_args, _session, server) => planMoves(server),
   },
@@ -289,6 +292,7 @@ export const moveSpecs: readonly AdminSpec[] = [
     ...shape,
     name: "paxos.cancel",
     arity: 2,
+    onMove: "tied",
     summary: "Cancels a move. Slots that have already moved stay in their new group",
     arguments: [{ name: "move", type: "integer" }],
     plan: planCancel,

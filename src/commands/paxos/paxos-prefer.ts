@@ -8,7 +8,7 @@ import { FEATURES } from "../../machine/feature-level.ts";
 import { isWord, parseInteger } from "../arguments.ts";
 import * as errors from "../error-replies.ts";
 import { oneOf, token } from "../spec.ts";
-import { adminCommand, hasArguments } from "./definition.ts";
+import { adminCommand, hasArguments, tiedWithArguments } from "./definition.ts";
 
 export type PreferRequest =
   | { readonly kind: "show" }
@@ -35,6 +35,7 @@ export function preferenceReply(preference: LeaderPreference): Reply {
 export const preferSpec = adminCommand({
   name: "paxos.prefer",
   arity: -1,
+  onMove: tiedWithArguments,
   since: "0.5.0",
   complexity: "O(N) in the number of nodes",
   level: FEATURES.leaderPreference,

@@ -3,11 +3,12 @@ import { REPLICA_COUNTS } from "../../base/replica-counts.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import { parseInteger } from "../arguments.ts";
 import * as errors from "../error-replies.ts";
-import { adminCommand, hasArguments } from "./definition.ts";
+import { adminCommand, hasArguments, tiedWithArguments } from "./definition.ts";
 
 export const replicasSpec = adminCommand({
   name: "paxos.replicas",
   arity: -1,
+  onMove: tiedWithArguments,
   summary:
     "Keeps each group on 3 or 5 nodes instead of on all nodes, and turns on balancing. This cannot be turned off again. Without an argument, returns the count, or 0 if every node hosts every group",
   complexity: "O(1)",

@@ -9,7 +9,7 @@ import { FEATURES } from "../../machine/feature-level.ts";
 import { isWord } from "../arguments.ts";
 import * as errors from "../error-replies.ts";
 import { oneOf, token } from "../spec.ts";
-import { adminCommand, parseNodeId } from "./definition.ts";
+import { adminCommand, parseNodeId, tiedWithArguments } from "./definition.ts";
 
 /** The nodes and tenants that leave. Both lists are sorted and have no duplicates. */
 export interface SplitRequest {
@@ -69,6 +69,7 @@ export function splitReply(status: SplitStatus): Reply {
 export const splitSpec = adminCommand({
   name: "paxos.split",
   arity: -1,
+  onMove: tiedWithArguments,
   since: "0.4.0",
   complexity: "O(N) in the number of client connections",
   level: FEATURES.split,

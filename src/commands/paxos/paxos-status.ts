@@ -17,6 +17,8 @@ export const statusSpecs: readonly AdminSpec[] = [
   adminCommand<NodeId | null>({
     name: "paxos.status",
     arity: -1,
+    onMove: ([, word = ""]) => (isWord(word, "before-stop") ? "tied" : "plain"),
+    allowed: ["no-majority"],
     summary:
       "Returns a node's view of the cluster: members, feature levels, and each group's leader, ballot, log indexes, lag and lease. BEFORE-STOP returns OK if every group keeps its majority without this node and the other nodes that are about to stop, and then counts this node among them for two minutes. Otherwise it returns TRYAGAIN",
     since: "0.1.0",
@@ -44,6 +46,8 @@ export const statusSpecs: readonly AdminSpec[] = [
     ...ADMIN_METADATA,
     name: "paxos.health",
     arity: 1,
+    onMove: "plain",
+    allowed: ["tenant", "catching-up", "no-majority"],
     flags: ["noscript", "loading", "stale", "fast", "no_auth"],
     summary:
       "Returns OK if this node is ready, as for /readyz, and the cluster accepts writes. Fails with CLUSTERDOWN or MISCONF. With placement, ignores a group that has failed for all nodes. During a restore or its hold, words that describe it follow the OK. Needs no login",

@@ -11,7 +11,7 @@ import type { EveryGroupPlan, Plan } from "../plan.ts";
 import { answer, mergeOk } from "../plans.ts";
 import type { ServerPort } from "../server-port.ts";
 import type { AdminSpec } from "./definition.ts";
-import { ADMIN_METADATA, hasArguments } from "./definition.ts";
+import { ADMIN_METADATA, hasArguments, tiedWithArguments } from "./definition.ts";
 
 const NAME = "paxos.steplimit";
 
@@ -56,6 +56,7 @@ export const stepLimitSpec: AdminSpec = {
   ...ADMIN_METADATA,
   name: NAME,
   arity: -1,
+  onMove: tiedWithArguments,
   since: "0.11.0",
   complexity: "O(N) in the number of groups",
   level: FEATURES.stepLimit,

@@ -9,6 +9,7 @@ import { adminCommand, RETRY } from "./definition.ts";
 export const upgradeSpec = adminCommand({
   name: "paxos.upgrade",
   arity: -1,
+  onMove: "tied",
   summary:
     "Confirms an upgrade that --hold-feature-level holds back, and raises all groups to the new feature level. This cannot be undone",
   complexity: "O(N) in the number of groups",

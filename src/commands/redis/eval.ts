@@ -83,6 +83,9 @@ export const evalSpecs: readonly CommandSpec[] = [
   {
     ...writing,
     name: "eval",
+    onMove: "plain",
+    allowed: ["tenant"],
+    traits: ["may-write"],
     summary: "Runs a Lua 5.1 script",
     since: "2.6.0",
     arguments: [SCRIPT, ...REST],
@@ -92,6 +95,9 @@ export const evalSpecs: readonly CommandSpec[] = [
   {
     ...writing,
     name: "evalsha",
+    onMove: "plain",
+    allowed: ["tenant"],
+    traits: ["may-write"],
     summary: "Runs a Lua script that is loaded, by its SHA-1",
     since: "2.6.0",
     arguments: [SHA1, ...REST],
@@ -101,6 +107,8 @@ export const evalSpecs: readonly CommandSpec[] = [
   {
     ...reading,
     name: "eval_ro",
+    onMove: "plain",
+    allowed: ["tenant"],
     summary: "Runs a Lua 5.1 script that may not write",
     since: "7.0.0",
     arguments: [SCRIPT, ...REST],
@@ -110,6 +118,8 @@ export const evalSpecs: readonly CommandSpec[] = [
   {
     ...reading,
     name: "evalsha_ro",
+    onMove: "plain",
+    allowed: ["tenant"],
     summary: "Runs a Lua script that is loaded and may not write, by its SHA-1",
     since: "7.0.0",
     arguments: [SHA1, ...REST],

@@ -185,7 +185,7 @@ function planHello(args: readonly string[], session: Session, server: ServerPort
     const credentials = { user, password, protocol: protocol ?? session.protocol };
     return logIn(credentials, session, server, greet);
   }
-  const isRefused = needsLogin(session, server) && !isOpenDiscovery("hello", session, server);
+  const isRefused = needsLogin(session, server) && !isOpenDiscovery(session, server);
   return answer(isRefused ? errors.NO_AUTH_BEFORE_HELLO : greet());
 }
 
@@ -221,6 +221,9 @@ export const loginSpecs: readonly CommandSpec[] = [
     ...shape,
     name: "auth",
     arity: -2,
+    onMove: "setting",
+    allowed: ["tenant", "sentinel", "no-majority", "evacuation"],
+    traits: ["redirects"],
     summary: "Authenticates as a user, or as the default user if none is named",
     since: "1.0.0",
     history: [["6.0.0", "A user name before the password."]],
@@ -234,6 +237,9 @@ export const loginSpecs: readonly CommandSpec[] = [
     ...shape,
     name: "hello",
     arity: -1,
+    onMove: "setting",
+    allowed: ["tenant", "sentinel", "discovery", "no-majority", "evacuation"],
+    traits: ["redirects"],
     summary:
       "Selects the protocol version, optionally authenticates and names the connection, and returns server details",
     history: [["6.2.0", "The version is optional."]],

@@ -64,7 +64,7 @@ function planInfo(args: readonly string[], session: Session, server: ServerPort)
     asked.length === 0 || asked.some((name) => /^(default|all|everything)$/.test(name));
   const parts: string[] = [];
   const visible = isTenantDatabase(session.db) ? TENANT_SECTIONS : SECTIONS;
-  const sections = isOpenDiscovery("info", session, server) ? ANONYMOUS_SECTIONS : visible;
+  const sections = isOpenDiscovery(session, server) ? ANONYMOUS_SECTIONS : visible;
   for (const { title, fields } of sections) {
     if (!everything && !asked.includes(title.toLowerCase())) continue;
     const lines = fields(server, session).map(([name, value]) => `${name}:${value}\r\n`);
@@ -304,6 +304,8 @@ function human(bytes: number): string {
 export const infoSpec = {
   name: "info",
   arity: -1,
+  onMove: "plain",
+  allowed: ["tenant", "sentinel", "discovery", "no-majority", "evacuation"],
   flags: ["loading", "stale"],
   categories: ["dangerous"],
   tips: ["nondeterministic_output", "request_policy:all_shards", "response_policy:special"],

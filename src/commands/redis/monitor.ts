@@ -69,6 +69,7 @@ export function withoutPasswords(args: readonly string[]): readonly string[] {
 export const monitorSpec = {
   name: "monitor",
   arity: 1,
+  onMove: "pinning",
   flags: ["admin", "noscript", "loading", "stale"],
   group: "server",
   summary:

@@ -35,19 +35,6 @@ import { CONTAINER, helpSubcommand, keyAt, keysToEnd } from "../spec.ts";
 /** The prefix of the channels on which lock events are published. */
 export const LOCK_CHANNEL_PREFIX = "__lock@";
 
-/** The commands that a subscribed RESP2 connection may run, because their replies cannot be mistaken for messages. */
-export const WHILE_SUBSCRIBED: ReadonlySet<string> = new Set([
-  "subscribe",
-  "unsubscribe",
-  "psubscribe",
-  "punsubscribe",
-  "ssubscribe",
-  "sunsubscribe",
-  "ping",
-  "quit",
-  "reset",
-]);
-
 /**
  * Matches a channel name against a glob pattern. As in Redis, `*` matches an empty key but not an empty channel name.
  */
@@ -286,6 +273,8 @@ export const pubsubSpecs: readonly CommandSpec[] = [
   {
     ...shape,
     name: "subscribe",
+    onMove: "setting",
+    allowed: ["tenant", "subscribed", "sentinel", "discovery"],
     channels: CHANNELS_TO_END,
     arity: -2,
     summary: "Subscribes to channels. Lock events are published on __lock@<db>__:<key>",
@@ -297,6 +286,8 @@ export const pubsubSpecs: readonly CommandSpec[] = [
     ...shape,
     name: "unsubscribe",
     arity: -1,
+    onMove: "setting",
+    allowed: ["tenant", "subscribed", "sentinel", "discovery"],
     summary: "Unsubscribes from the given channels, or from all of them",
     complexity: "O(N) in the number of channels",
     arguments: [{ ...CHANNELS, optional: true }],
@@ -305,6 +296,8 @@ export const pubsubSpecs: readonly CommandSpec[] = [
   {
     ...shape,
     name: "psubscribe",
+    onMove: "setting",
+    allowed: ["tenant", "subscribed", "sentinel", "discovery"],
     channels: PATTERNS_TO_END,
     arity: -2,
     summary: "Subscribes to channel patterns, such as __lock@0__:orders:*",
@@ -316,6 +309,8 @@ export const pubsubSpecs: readonly CommandSpec[] = [
     ...shape,
     name: "punsubscribe",
     arity: -1,
+    onMove: "setting",
+    allowed: ["tenant", "subscribed", "sentinel", "discovery"],
     summary: "Unsubscribes from the given patterns, or from all patterns",
     complexity: "O(N) in the number of patterns",
     arguments: [{ ...PATTERNS, optional: true }],
@@ -324,6 +319,9 @@ export const pubsubSpecs: readonly CommandSpec[] = [
   {
     ...shape,
     name: "publish",
+    onMove: "unrepeatable",
+    allowed: ["tenant", "sentinel"],
+    traits: ["may-write"],
     channels: ONE_CHANNEL,
     arity: 3,
     flags: ["pubsub", "loading", "stale", "fast"],
@@ -340,6 +338,9 @@ export const pubsubSpecs: readonly CommandSpec[] = [
   {
     ...shardShape,
     name: "spublish",
+    onMove: "unrepeatable",
+    allowed: ["tenant"],
+    traits: ["may-write"],
     channels: ONE_CHANNEL,
     arity: 3,
     flags: ["pubsub", "loading", "stale", "fast"],
@@ -354,6 +355,8 @@ export const pubsubSpecs: readonly CommandSpec[] = [
   {
     ...shardShape,
     name: "ssubscribe",
+    onMove: "setting",
+    allowed: ["tenant", "subscribed"],
     channels: CHANNELS_TO_END,
     arity: -2,
     keySpecs: [keysToEnd(["not_key"])],
@@ -366,6 +369,8 @@ export const pubsubSpecs: readonly CommandSpec[] = [
     ...shardShape,
     name: "sunsubscribe",
     arity: -1,
+    onMove: "setting",
+    allowed: ["tenant", "subscribed"],
     keySpecs: [keysToEnd(["not_key"])],
     summary: "Unsubscribes from the given shard channels, or from all of them",
     complexity: "O(N) in the number of shard channels",
@@ -383,6 +388,8 @@ export const pubsubSpecs: readonly CommandSpec[] = [
         ...subcommand,
         name: "pubsub|channels",
         arity: -2,
+        onMove: "plain",
+        allowed: ["tenant"],
         summary: "Returns the channels that have subscribers",
         complexity: "O(N) in the number of channels",
         arguments: [{ name: "pattern", type: "pattern", optional: true }],
@@ -392,6 +399,8 @@ export const pubsubSpecs: readonly CommandSpec[] = [
         ...subcommand,
         name: "pubsub|numpat",
         arity: 2,
+        onMove: "plain",
+        allowed: ["tenant"],
         summary: "Counts the patterns that have subscribers",
         complexity: "O(1)",
         plan: (_, session, server) => planNumPat(session, server),
@@ -400,6 +409,8 @@ export const pubsubSpecs: readonly CommandSpec[] = [
         ...subcommand,
         name: "pubsub|numsub",
         arity: -2,
+        onMove: "plain",
+        allowed: ["tenant"],
         summary: "Counts the subscribers of channels",
         complexity: "O(N) in the number of channels",
         arguments: [{ name: "channel", type: "string", optional: true, multiple: true }],
@@ -409,6 +420,8 @@ export const pubsubSpecs: readonly CommandSpec[] = [
         ...subcommand,
         name: "pubsub|shardchannels",
         arity: -2,
+        onMove: "plain",
+        allowed: ["tenant"],
         summary: "Returns the shard channels that have subscribers",
         since: "7.0.0",
         level: FEATURES.shardChannels,
@@ -420,6 +433,8 @@ export const pubsubSpecs: readonly CommandSpec[] = [
         ...subcommand,
         name: "pubsub|shardnumsub",
         arity: -2,
+        onMove: "plain",
+        allowed: ["tenant"],
         summary: "Counts the subscribers of shard channels",
         since: "7.0.0",
         level: FEATURES.shardChannels,
@@ -427,7 +442,13 @@ export const pubsubSpecs: readonly CommandSpec[] = [
         arguments: [{ ...SHARD_CHANNEL, optional: true, multiple: true }],
         plan: (args, session, server) => planNumSub(args, session, server, "shard-subscribers"),
       },
-      { ...subcommand, ...helpSubcommand("pubsub", HELP_LINES), categories: [], since: "6.2.0" },
+      {
+        ...subcommand,
+        ...helpSubcommand("pubsub", HELP_LINES),
+        allowed: ["tenant"],
+        categories: [],
+        since: "6.2.0",
+      },
     ],
   },
 ];

@@ -125,6 +125,8 @@ function planSentinel(
 export const sentinelSpec = {
   name: "sentinel",
   arity: -2,
+  onMove: "plain",
+  allowed: ["tenant", "sentinel", "discovery"],
   flags: ["admin", "noscript"],
   group: "sentinel",
   summary: "Reports one ready node as the master to Sentinel clients",
@@ -138,25 +140,7 @@ export const sentinelSpec = {
   plan: planSentinel,
 } as const satisfies CommandSpec;
 
-/** The commands of a Redis Sentinel. */
-const KNOWN = new Set([
-  ...["sentinel", "ping", "info", "role", "publish", "auth", "hello", "client", "command", "quit"],
-  ...["subscribe", "unsubscribe", "psubscribe", "punsubscribe", "reset"],
-]);
-
-/** True if the command is available on the Sentinel port. */
-export function isSentinelCommand({ name }: CommandSpec): boolean {
-  return KNOWN.has(name.split("|", 1)[0] ?? "");
-}
-
-/** The commands that Sentinel clients send to find and follow the master. None of them reveals or changes data. */
-const DISCOVERY: ReadonlySet<string> = new Set([
-  ...["sentinel", "hello", "ping", "info", "role"],
-  ...["client|setname", "client|getname", "client|setinfo", "client|id"],
-  ...["subscribe", "unsubscribe", "psubscribe", "punsubscribe"],
-]);
-
-/** True if a command needs neither a login nor a permission on this connection, because of `sentinel-auth no`. */
-export function isOpenDiscovery(name: string, { listener }: Session, server: ServerPort): boolean {
-  return listener === "sentinel" && !server.sentinelAuth && DISCOVERY.has(name);
+/** True if discovery needs neither a login nor a permission on this connection, because of `sentinel-auth no`. */
+export function isOpenDiscovery({ listener }: Session, server: ServerPort): boolean {
+  return listener === "sentinel" && !server.sentinelAuth;
 }

@@ -57,6 +57,7 @@ export const slowlogSpec = {
       ...shape,
       name: "slowlog|get",
       arity: -2,
+      onMove: "plain",
       tips: ["request_policy:all_nodes", "nondeterministic_output"],
       summary: "Returns the newest entries of the log",
       complexity: "O(N) in the number of entries",
@@ -67,6 +68,7 @@ export const slowlogSpec = {
     {
       ...shape,
       name: "slowlog|len",
+      onMove: "plain",
       tips: ["request_policy:all_nodes", "response_policy:agg_sum", "nondeterministic_output"],
       summary: "Counts the entries of the log",
       plan: (_args, _session, server) => answer(server.slowLog().length),
@@ -74,6 +76,7 @@ export const slowlogSpec = {
     {
       ...shape,
       name: "slowlog|reset",
+      onMove: "tied",
       tips: ["request_policy:all_nodes", "response_policy:all_succeeded"],
       summary: "Forgets all entries of the log",
       complexity: "O(N) in the number of entries",

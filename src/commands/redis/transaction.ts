@@ -28,13 +28,6 @@ const OVERHEAD_BYTES = 40;
 
 const QUEUED = answer(status("QUEUED"));
 
-const AT_ONCE = new Set(["multi", "exec", "discard", "watch", "quit", "reset"]);
-
-/** True if the command is queued inside MULTI instead of running immediately. */
-export function isQueued(spec: CommandSpec): boolean {
-  return !AT_ONCE.has(spec.name);
-}
-
 /** Queues a command for EXEC. */
 export function queue(transaction: Transaction, args: readonly string[]): Plan {
   if (transaction.commands.length === ENTRY_OPERATIONS_MAX) {
@@ -265,6 +258,9 @@ export function transactionSpecs(commands: Commands): readonly CommandSpec[] {
       ...shape,
       name: "discard",
       arity: 1,
+      onMove: "setting",
+      allowed: ["tenant"],
+      traits: ["immediate"],
       flags: always,
       summary: "Discards the commands queued since MULTI",
       since: "2.0.0",
@@ -275,6 +271,9 @@ export function transactionSpecs(commands: Commands): readonly CommandSpec[] {
       ...shape,
       name: "exec",
       arity: 1,
+      onMove: "setting",
+      allowed: ["tenant"],
+      traits: ["immediate", "may-write"],
       flags: ["noscript", "loading", "stale", "skip_slowlog"],
       summary: "Runs the commands queued since MULTI atomically",
       since: "1.2.0",
@@ -288,6 +287,9 @@ export function transactionSpecs(commands: Commands): readonly CommandSpec[] {
       ...shape,
       name: "multi",
       arity: 1,
+      onMove: "setting",
+      allowed: ["tenant"],
+      traits: ["immediate", "redirects"],
       flags: always,
       summary: "Starts a transaction, queuing commands until EXEC",
       since: "1.2.0",
@@ -301,6 +303,8 @@ export function transactionSpecs(commands: Commands): readonly CommandSpec[] {
       ...shape,
       name: "unwatch",
       arity: 1,
+      onMove: "setting",
+      allowed: ["tenant"],
       flags: always,
       summary: "Stops watching all keys",
       since: "2.2.0",
@@ -313,6 +317,9 @@ export function transactionSpecs(commands: Commands): readonly CommandSpec[] {
       ...shape,
       name: "watch",
       arity: -2,
+      onMove: "setting",
+      allowed: ["tenant"],
+      traits: ["immediate"],
       flags: always,
       keySpecs: [keysToEnd(["RO"])],
       summary: "Aborts the next EXEC if any of the keys is written before it",

@@ -10,9 +10,10 @@ import type { Scheduler } from "../../base/ports.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { isError } from "../../base/reply.ts";
 import { isSubscriber } from "../../commands/redis/pubsub.ts";
-import { isQueued } from "../../commands/redis/transaction.ts";
 import type { Command } from "../../commands/table.ts";
-import { lookup } from "../../commands/table.ts";
+import { lookup, moveKindOf } from "../../commands/table.ts";
+import type { MoveKind } from "../../commands/traits.ts";
+import { hasTrait } from "../../commands/traits.ts";
 import { resendUnknown } from "../../group/error-replies.ts";
 import { encodeReply } from "../../resp/encoder.ts";
 import type { Connection } from "../connection.ts";
@@ -20,8 +21,6 @@ import * as errors from "../error-replies.ts";
 import type { PubSub } from "../pubsub.ts";
 import type { Message } from "../subscriber.ts";
 import { Frame } from "../subscriber.ts";
-import type { CommandKind } from "./command-kinds.ts";
-import { kindOf, mayWrite, redirectsCommands } from "./command-kinds.ts";
 import type { ConnectionStream, StreamCommand } from "./connection-stream.ts";
 import { MessageCursor } from "./message-cursor.ts";
 import type { MessageLog } from "./message-log.ts";
@@ -56,7 +55,7 @@ export interface StreamCarrier {
 
 interface Decoded extends StreamCommand {
   readonly command: Command | null;
-  readonly kind: CommandKind;
+  readonly kind: MoveKind;
 }
 
 export class Stream implements ConnectionStream {
@@ -194,8 +193,7 @@ export class Stream implements ConnectionStream {
     if (this.#restoring !== null && offset > this.#opened.restart)
       return connection.holdBack(() => this.dispatch(args));
     const command = lookup(args);
-    const isQueuing = session.transaction !== null && command !== null && isQueued(command.spec);
-    const kind = isQueuing ? "plain" : kindOf(command);
+    const kind = moveKindOf(command, args, session);
     const isReplayed = offset <= this.#opened.answered;
     const isResent = offset <= this.#opened.resentThrough;
     const stamp = this.#stampAt(offset);
@@ -215,7 +213,7 @@ export class Stream implements ConnectionStream {
     this.current = { stream: this, name, offset, isReplayed, command, kind };
     if (kind === "plain") this.#host.run(args, connection);
     else if (kind === "setting") connection.inTurn(() => this.#host.run(args, connection));
-    else if (kind === "unrepeatable") {
+    else if (kind === "unrepeatable" || kind === "tied") {
       if (isResent) connection.reply(errors.NOT_RESENT, args);
       else this.#host.run(args, connection);
     } else if (isResent) {
@@ -231,8 +229,7 @@ export class Stream implements ConnectionStream {
 
   immediate(reply: Reply): Reply {
     const { name, command } = this.current;
-    if (name?.isResent !== true || command === null || !isError(reply) || !mayWrite(command))
-      return reply;
+    if (name?.isResent !== true || command?.mayWrite !== true || !isError(reply)) return reply;
     // Even an ERR can depend on the node, whose limits and feature level may differ from the previous one's.
     return resendUnknown(reply);
   }
@@ -250,7 +247,12 @@ export class Stream implements ConnectionStream {
     this.#answered = offset;
     // If the first copy has succeeded, the resent commands behind it would now run again, somewhere else [S1].
     const isFollowed = offset < this.#opened.resentThrough;
-    if (isFollowed && kind === "setting" && isError(reply) && redirectsCommands(command))
+    if (
+      isFollowed &&
+      kind === "setting" &&
+      isError(reply) &&
+      hasTrait(command?.spec ?? {}, "redirects")
+    )
       connection.end();
     if (kind === "setting") this.#settingChanged(connection, isError(reply) ? null : command);
     // The commands behind a long wait have stamps that are too old for receipts.
