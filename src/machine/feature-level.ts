@@ -238,6 +238,10 @@ export const FEATURES = {
   forwardBatches: 15,
 
   // Level 16.
+  /** Limits judge a script by its net effect, releases may use a reserve, and SCRIPT LOAD evicts instead of failing. */
+  releaseReserve: 16,
+  /** A group may use the quota that the others leave, lock options count against it, and LOCK.LIST has OPTIONS. */
+  pooledQuotas: 16,
   /** A part of a batch of renewals runs although its group has the receipt of another part. */
   batchReceipts: 16,
   /** A blocked request of an agent's stream has a name, so that it can continue on another node. */
