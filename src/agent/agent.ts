@@ -116,6 +116,11 @@ export class Agent {
     };
   }
 
+  /** Writes the pending frames now, instead of at the end of the event loop iteration. */
+  flush(): void {
+    this.#links.flush();
+  }
+
   /** Reads no further commands, delivers the outstanding replies, closes all connections and links, and calls `done`. */
   stop(done: () => void): void {
     this.#onStopped = done;

@@ -113,7 +113,7 @@ export class Link<Stream extends LinkedStream> {
     writeFrame(this.#writer, frame);
     if (this.#isFlushScheduled) return;
     this.#isFlushScheduled = true;
-    this.#ports.scheduler.defer(this.#flush);
+    this.#ports.scheduler.defer(this.#flushAsScheduled);
   }
 
   /** Sends a probe unless one is unanswered. It is written at once, so that a pause of the agent is not silence. */
@@ -122,13 +122,20 @@ export class Link<Stream extends LinkedStream> {
     this.#isProbeOpen = true;
     this.probedAtMs = nowMs;
     writeFrame(this.#writer, { kind: "probe", isUrgent });
-    this.#flush();
+    this.flush();
+  }
+
+  flush(): void {
+    if (this.#isClosed || this.#writer.length === 0) return;
+    // The windows of the streams limit what can queue up in the pipe.
+    this.#pipe.write(this.#writer.take());
+    this.#writer.reset();
   }
 
   /** Closes the link without notifying its owner. */
   close(): void {
     if (this.#isClosed) return;
-    this.#flush();
+    this.flush();
     this.#isClosed = true;
     this.#pipe.destroy();
   }
@@ -140,12 +147,9 @@ export class Link<Stream extends LinkedStream> {
     this.#owner.closed(problem);
   }
 
-  readonly #flush = (): void => {
+  readonly #flushAsScheduled = (): void => {
     this.#isFlushScheduled = false;
-    if (this.#isClosed || this.#writer.length === 0) return;
-    // The windows of the streams limit what can queue up in the pipe.
-    this.#pipe.write(this.#writer.take());
-    this.#writer.reset();
+    this.flush();
   };
 
   #received(chunk: Uint8Array): void {

@@ -134,6 +134,10 @@ export class Links<Stream extends LinkedStream> {
     return isSettled;
   }
 
+  flush(): void {
+    for (const { link } of this.#targets) link?.flush();
+  }
+
   close(): void {
     for (const target of this.#targets) {
       target.link?.close();

@@ -98,6 +98,31 @@ suite(
       });
     });
 
+    test("commands leave during their call, and an unreferenced stream lets the process exit", async () => {
+      await withPaxlock({}, async (node) => {
+        const source = `
+          import { Redis } from "ioredis";
+          import { Redis as Redis5 } from "ioredis5";
+          import { agentConnector } from "./src/client/index.ts";
+          const Connector = agentConnector(["localhost:${node.port}"]);
+          for (const [index, Client] of [Redis, Redis5].entries()) {
+            const redis = new Client({ Connector });
+            await redis.mset("a" + index, "me", "b" + index, "me");
+            redis.stream.unref().ref();
+            await redis.blpop("never", 0.05);
+            process.on("exit", () => [redis.del("a" + index), redis.del("b" + index)]);
+            redis.stream.unref();
+          }`;
+        const args = ["--import", "tsx", "--input-type=module", "-e", source];
+        const cwd = new URL("../../", import.meta.url).pathname;
+        const program = new ManagedProcess({ command: process.execPath, args, cwd });
+
+        assert.is((await program.waitForExit(30_000)).code, 0, program.describe());
+        const client = await node.client();
+        await until("all keys are deleted", async () => (await client.call("DBSIZE")) === 0);
+      });
+    });
+
     test("without any node, the client's error names each address and its problem", async () => {
       const address = `127.0.0.1:${await freePort()}`;
       const redis = new Redis({ Connector: agentConnector([address]) });

@@ -14,7 +14,6 @@ import {
 } from "../../client/connector/sockets.ts";
 import { VERSION } from "../../config/version.ts";
 import { createLog, streamSink, type Logger } from "../../node/log.ts";
-import { sharedLookup } from "../../transport/lookup.ts";
 import { NodeClient, NodeUnreachable } from "../connection/node-client.ts";
 import { tlsFailure } from "../connection/tls-failure.ts";
 import { complain, EXIT, UsageError } from "../output/complain.ts";
@@ -59,7 +58,6 @@ class AgentProcess {
   readonly #settings: Settings;
   readonly #log: Logger;
   readonly #listeners = new Listeners();
-  readonly #lookup = sharedLookup();
   #agent: Agent | null = null;
   /** The node in use, and whether a node has judged the present login. */
   #node: string | null = null;
@@ -107,8 +105,7 @@ class AgentProcess {
   }
 
   #dial(address: string, events: PipeEvents): Pipe {
-    const options = { tls: this.#settings.access.tls, lookup: this.#lookup };
-    const socket = dialNode(address, options);
+    const socket = dialNode(address, this.#settings.access.tls);
     socket.once("connect", () => {
       if (!this.#listeners.isPeerOf(socket)) return;
       complain(`${address} is this agent; name the nodes in --address`, EXIT.usage);

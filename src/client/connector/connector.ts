@@ -5,14 +5,24 @@ import { Agent } from "../../agent/agent.ts";
 import type { AgentEvent } from "../../agent/ports.ts";
 import { formatEndpoint, parseEndpoint } from "../../base/address.ts";
 import type { Millis } from "../../base/ids.ts";
+import type { Scheduler } from "../../base/ports.ts";
+import { ClientStream } from "./client-stream.ts";
 import { dialNode, forwardEvents, pipeOf, SYSTEM_PORTS } from "./sockets.ts";
-import { StreamEnd } from "./stream-pair.ts";
 
 /** The value of ioredis's option `Connector`. Its instance type is `never`, to fit the class of every ioredis version. */
 export type AgentConnector = new (options: unknown) => never;
 
 /** How long the commands of the last connection may still run after it has closed. */
 const STOP_MS: Millis = 1_000;
+
+/** Only the clients' streams keep the process alive, so that their `unref()` works. */
+const BACKGROUND: Scheduler = {
+  ...SYSTEM_PORTS.scheduler,
+  after: (delayMs, task) => {
+    const timer = setTimeout(task, delayMs).unref();
+    return () => clearTimeout(timer);
+  },
+};
 
 /** The options of ioredis that a connector applies. `tls` is true for a `rediss://` URL. */
 interface RedisOptions {
@@ -86,7 +96,7 @@ function checkedAddresses(addresses: readonly string[]): string[] {
   return [...new Set(nodes)];
 }
 
-/** An agent that runs while it has connections, so that it keeps the process alive no longer than a socket would. */
+/** An agent that runs while it has connections. */
 class SharedAgent {
   readonly #agent: Agent;
   readonly #onUnused: () => void;
@@ -97,12 +107,13 @@ class SharedAgent {
   #onClosed: OnError | null = null;
 
   constructor(nodes: readonly string[], tls: ConnectionOptions | boolean, onUnused: () => void) {
-    const options = { tls: tls === false ? undefined : tls === true ? {} : tls };
+    const options = tls === false ? undefined : tls === true ? {} : tls;
     this.#onUnused = onUnused;
     this.#agent = new Agent(nodes, {
       ...SYSTEM_PORTS,
+      scheduler: BACKGROUND,
       dial: (address, events) => {
-        const socket = dialNode(address, options);
+        const socket = dialNode(address, options).unref();
         forwardEvents(socket, events);
         return pipeOf(socket);
       },
@@ -112,15 +123,9 @@ class SharedAgent {
   }
 
   open(onError: OnError): Duplex {
-    const [client, server] = StreamEnd.pair();
-    const pipe = pipeOf(server);
-    const close = (): void => {
-      this.#onClosed = onError;
-      pipe.close();
-    };
-    forwardEvents(server, this.#agent.accept({ ...pipe, close }, 0));
+    const client = new ClientStream(this.#agent, () => (this.#onClosed = onError));
     this.#connections += 1;
-    server.once("close", () => {
+    client.once("close", () => {
       this.#connections -= 1;
       if (this.#connections > 0) return;
       this.#onUnused();

@@ -1,12 +1,13 @@
 /** Runs the agent on Node's sockets, clock and timers, for `paxlock agent` and the ioredis connector. */
 import { randomBytes } from "node:crypto";
-import { connect, type LookupFunction, type Socket } from "node:net";
+import { connect, type Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { connect as connectTls, type ConnectionOptions } from "node:tls";
 import type { AgentPorts, Pipe, PipeEvents } from "../../agent/ports.ts";
 import { parseEndpoint } from "../../base/address.ts";
 import { assert } from "../../base/assert.ts";
 import type { Millis } from "../../base/ids.ts";
+import { nodeLookup } from "./node-lookup.ts";
 
 /** How long a closing connection waits for a peer that does not read its last replies or does not close. */
 const LINGER_MS: Millis = 5_000;
@@ -24,17 +25,14 @@ export const SYSTEM_PORTS: Pick<AgentPorts, "clock" | "scheduler" | "random" | "
   randomBytes: (count) => randomBytes(count).toString("latin1"),
 };
 
-export interface DialOptions {
-  /** Undefined for a connection without TLS. */
-  readonly tls: ConnectionOptions | undefined;
-  readonly lookup?: LookupFunction;
-}
+/** One per process, because a connector's agent ends with its last connection, which a slow lookup outlasts. */
+const lookup = nodeLookup();
 
-/** Connects to a valid `host:port`. */
-export function dialNode(address: string, { tls, ...others }: DialOptions): Socket {
+/** Connects to a valid `host:port`. `tls` is undefined for a connection without TLS. */
+export function dialNode(address: string, tls: ConnectionOptions | undefined): Socket {
   const parsed = parseEndpoint(address);
   assert(parsed.ok, "the agent's addresses have been checked");
-  const options = { ...others, ...parsed.endpoint, allowHalfOpen: true };
+  const options = { lookup: tls?.lookup ?? lookup, ...parsed.endpoint, allowHalfOpen: true };
   return (tls === undefined ? connect(options) : connectTls({ ...tls, ...options })).setNoDelay();
 }
 

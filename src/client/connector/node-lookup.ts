@@ -1,0 +1,56 @@
+/** Resolves the host names of nodes. One name may stand for several nodes, and a lookup may outlast a dial. */
+import { lookup, type LookupAddress, type LookupAllOptions } from "node:dns";
+import type { LookupFunction } from "node:net";
+
+type Resolver = (
+  name: string,
+  options: LookupAllOptions,
+  callback: (error: NodeJS.ErrnoException | null, addresses: LookupAddress[]) => void,
+) => void;
+
+/**
+ * Returns a lookup function for `net.connect` whose successive calls start at successive addresses of a name.
+ *
+ * Concurrent calls share a query. Its result is kept for as long as the query took, because a dial gives up after about
+ * the time in which a resolver skips a dead name server, and the next dial must not start over.
+ */
+export function nodeLookup(resolver: Resolver = (...args) => lookup(...args)): LookupFunction {
+  const queries = new Map<string, Promise<LookupAddress[]>>();
+  const turns = new Map<string, number>();
+  return (name, options, callback) => {
+    const key = `${name} ${options.family ?? 0} ${options.hints ?? 0}`;
+    const startedAtMs = performance.now();
+    const query =
+      queries.get(key) ??
+      new Promise<LookupAddress[]>((resolve, reject) => {
+        resolver(name, { ...options, all: true }, (error, addresses) => {
+          const keptMs = error === null ? performance.now() - startedAtMs : 0;
+          setTimeout(() => queries.delete(key), keptMs).unref();
+          if (error === null) resolve(addresses);
+          else reject(error);
+        });
+      });
+    queries.set(key, query);
+    // The random start spreads agents over the nodes.
+    const turn = turns.get(name) ?? Math.floor(Math.random() * 2 ** 16);
+    turns.set(name, turn + 1);
+    query.then(
+      (addresses) => {
+        const all = rotated(addresses, turn);
+        if (options.all === true) callback(null, all);
+        else callback(null, all[0]?.address ?? "", all[0]?.family);
+      },
+      (error: NodeJS.ErrnoException) => callback(error, []),
+    );
+  };
+}
+
+/** Keeps the system's preference between IPv4 and IPv6. Sorting undoes the rotation that a name server may add. */
+function rotated(addresses: readonly LookupAddress[], turn: number): LookupAddress[] {
+  return [...new Set(addresses.map(({ family }) => family))].flatMap((family) => {
+    const sorted = addresses
+      .filter((each) => each.family === family)
+      .sort((one, other) => (one.address < other.address ? -1 : 1));
+    return [...sorted.splice(turn % sorted.length), ...sorted];
+  });
+}
