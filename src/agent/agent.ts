@@ -64,6 +64,7 @@ export class Agent {
     this.#streamOwner = {
       ports,
       input: { bytes: 0 },
+      output: { bytes: 0 },
       needsLink: (stream) => this.#needsLink(stream),
       waits: (stream, isWaiting) => {
         if (!isWaiting) this.#waiting.delete(stream);

@@ -26,13 +26,16 @@ export const LATEST_REVISION: number = REVISIONS.v0_13;
 /** The largest payload of a `data` frame. */
 export const DATA_BYTES_MAX = 32 * 1024;
 
+/** Longer output is divided, so that other streams can use the link in between. With its header, a part fits in 64 KB. */
+export const PART_BYTES_MAX = 63 * 1024;
+
 /** A connection whose state is larger cannot be resumed. */
 export const STATE_BYTES_MAX = 64 * 1024;
 
 /** The largest frame that a node accepts, also before a login. It has room for a state, a cursor and a password. */
 export const AGENT_FRAME_BYTES_MAX = 128 * 1024;
 
-/** The largest frame that an agent accepts. An `out` frame holds whole replies, so only the node's limits bound it. */
+/** The largest frame that an agent accepts. At revision 1, only the node's limits bound an `out` frame. */
 export const NODE_FRAME_BYTES_MAX = 1024 * 1024 * 1024;
 
 /** The bytes that either side may send on a stream before it needs credit. */
@@ -125,6 +128,12 @@ export interface OutFrame extends OnStream {
   readonly bytes: Uint8Array;
 }
 
+/** The beginning of the bytes of the stream's next `out` frame. Since revision 2. */
+export interface PartFrame extends OnStream {
+  readonly kind: "part";
+  readonly bytes: Uint8Array;
+}
+
 /**
  * Why a node has closed a stream:
  *
@@ -161,7 +170,13 @@ export interface StatusFrame {
   readonly stalledMs: Millis;
 }
 
-export type NodeFrame = RevisionFrame | OutFrame | CreditFrame | CloseFrame | StatusFrame;
+export type NodeFrame =
+  | RevisionFrame
+  | OutFrame
+  | PartFrame
+  | CreditFrame
+  | CloseFrame
+  | StatusFrame;
 
 const CODES = {
   open: 1,
@@ -174,6 +189,7 @@ const CODES = {
   out: 7,
   close: 8,
   status: 9,
+  part: 10,
 };
 
 const OUT_FLAGS = { isResumable: 1, isListening: 2, hasState: 4, hasCursor: 8 };
@@ -195,6 +211,9 @@ export function writeFrame(writer: ByteWriter, frame: AgentFrame | NodeFrame): v
       break;
     case "out":
       writeOut(writer, frame);
+      break;
+    case "part":
+      writer.bytes(frame.bytes);
       break;
     case "open":
       writeOpen(writer, frame);
@@ -342,6 +361,8 @@ function readNodeFrame(reader: ByteReader): NodeFrame | null {
   switch (code) {
     case CODES.out:
       return readOut(reader, handle);
+    case CODES.part:
+      return { kind: "part", handle, bytes: reader.bytes(reader.remaining) };
     case CODES.credit:
       return readCredit(reader, handle);
     case CODES.close: {

@@ -30,6 +30,7 @@ const BURST_MS = { perReport: 150, most: 2_000 };
 /** A stream, as its link sees it. */
 export interface LinkedStream {
   output(frame: OutFrame): void;
+  outputPart(bytes: Uint8Array): void;
   credited(bytes: number): void;
   closedByNode(frame: CloseFrame): void;
 }
@@ -186,6 +187,7 @@ export class Link<Stream extends LinkedStream> {
     } else {
       const stream = this.streams.get(frame.handle);
       if (frame.kind === "out") stream?.output(frame);
+      else if (frame.kind === "part") stream?.outputPart(frame.bytes);
       else if (frame.kind === "credit") stream?.credited(frame.bytes);
       else stream?.closedByNode(frame);
     }

@@ -3,11 +3,13 @@ import { STREAM_ID_BYTES } from "../base/command-name.ts";
 import type { Millis } from "../base/ids.ts";
 import { AGENT_KEPT_BYTES_MAX, STREAM_KEPT_BYTES_MAX } from "../base/limits.ts";
 import type { CloseFrame, Login, OutFrame } from "./frames.ts";
-import { CREDIT_BYTES_MIN, DATA_OVERHEAD_BYTES, WINDOW_BYTES } from "./frames.ts";
+import { DATA_OVERHEAD_BYTES, WINDOW_BYTES } from "./frames.ts";
 import type { InputTotal } from "./input-log.ts";
 import { InputLog } from "./input-log.ts";
 import type { Link, LinkedStream } from "./link.ts";
 import type { AgentPorts, Pipe, PipeEvents } from "./ports.ts";
+import type { OutputTotal } from "./stream-output.ts";
+import { StreamOutput } from "./stream-output.ts";
 
 /** An application that closes a connection after waiting this long for a reply has given up on its commands. */
 const GIVING_UP_MS: Millis = 200;
@@ -17,6 +19,7 @@ const NOTHING = new Uint8Array(0);
 export interface StreamOwner {
   readonly ports: AgentPorts;
   readonly input: InputTotal;
+  readonly output: OutputTotal;
   /** The stream is detached, and has commands to send or messages to receive. */
   needsLink(stream: Stream): void;
   /** Called when the stream begins or ceases to wait for replies that another node could give. */
@@ -38,6 +41,7 @@ export class Stream implements PipeEvents, LinkedStream {
   readonly #port: number;
   readonly #id: string;
   readonly #input: InputLog;
+  readonly #output: StreamOutput;
   // From the latest `out` frame.
   #answered = 0;
   #restart = 0;
@@ -50,9 +54,6 @@ export class Stream implements PipeEvents, LinkedStream {
   /** The commands up to here may have run on an earlier link [S2]. */
   #resentThrough = 0;
   #window = 0;
-  /** The output that the application has received, and for which the node has no credit yet. */
-  #uncredited = 0;
-  #isCongested = false;
   #isPaused = false;
   #hasInputEnded = false;
   #isEndSent = false;
@@ -70,6 +71,7 @@ export class Stream implements PipeEvents, LinkedStream {
     this.#port = port;
     this.#id = owner.ports.randomBytes(STREAM_ID_BYTES);
     this.#input = new InputLog(owner.input);
+    this.#output = new StreamOutput(pipe, owner.output);
   }
 
   /** True if no node has seen the stream. */
@@ -82,7 +84,12 @@ export class Stream implements PipeEvents, LinkedStream {
   }
 
   get isResumable(): boolean {
-    return this.#isResumable && !this.#hasGivenUp && this.#input.start <= this.#restart;
+    return (
+      this.#isResumable &&
+      !this.#hasGivenUp &&
+      !this.#output.isInsideReply &&
+      this.#input.start <= this.#restart
+    );
   }
 
   data(bytes: Uint8Array): void {
@@ -94,7 +101,7 @@ export class Stream implements PipeEvents, LinkedStream {
   }
 
   drained(): void {
-    this.#isCongested = false;
+    this.#output.drained();
     this.#returnCredit();
   }
 
@@ -109,8 +116,7 @@ export class Stream implements PipeEvents, LinkedStream {
   /** The commands still run, because a client may send an unlock and reset its connection. */
   failed(): void {
     this.ended();
-    this.#isCongested = false;
-    this.#returnCredit();
+    this.drained();
   }
 
   /** Accepts no further input, and closes the connection after the outstanding replies. */
@@ -131,7 +137,6 @@ export class Stream implements PipeEvents, LinkedStream {
     this.#isNew = false;
     this.#sent = this.#restart;
     this.#window = WINDOW_BYTES;
-    this.#uncredited = 0;
     this.#isEndSent = false;
     this.#input.rewind(this.#restart);
     link.send({
@@ -170,6 +175,7 @@ export class Stream implements PipeEvents, LinkedStream {
   release(): { readonly input: Uint8Array[]; readonly hasInputEnded: boolean } {
     this.#isClosed = true;
     this.#detach();
+    this.#output.drained();
     return { input: this.#input.take(), hasInputEnded: this.#hasInputEnded };
   }
 
@@ -191,12 +197,17 @@ export class Stream implements PipeEvents, LinkedStream {
     if (cursor !== null) this.#cursor = new Uint8Array(cursor);
     this.#input.dropThrough(restart);
     if (bytes.length > 0) {
-      if (!this.#pipe.write(bytes)) this.#isCongested = true;
-      this.#uncredited += bytes.length;
+      this.#output.complete(bytes);
       this.#returnCredit();
     }
     this.#noteWaiting();
     if (this.#link !== null && !this.#owner.isCurrent(this.#link)) this.leaveIfIdle();
+  }
+
+  outputPart(bytes: Uint8Array): void {
+    this.#output.addPart(bytes);
+    this.#returnCredit();
+    this.#noteWaiting();
   }
 
   /** Moves a stream that loses nothing by it. A subscriber stays, because it could miss a plain PUBLISH. */
@@ -229,6 +240,7 @@ export class Stream implements PipeEvents, LinkedStream {
   #detach(): void {
     this.#link?.streams.delete(this.#handle);
     this.#link = null;
+    this.#output.detach();
     this.#noteWaiting();
   }
 
@@ -268,9 +280,8 @@ export class Stream implements PipeEvents, LinkedStream {
   }
 
   #returnCredit(): void {
-    if (this.#isCongested || this.#uncredited < CREDIT_BYTES_MIN) return;
-    this.#link?.send({ kind: "credit", handle: this.#handle, bytes: this.#uncredited });
-    this.#uncredited = 0;
+    const bytes = this.#output.takeCredit();
+    if (bytes > 0) this.#link?.send({ kind: "credit", handle: this.#handle, bytes });
   }
 
   #noteWaiting(): void {

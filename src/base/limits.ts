@@ -1339,6 +1339,9 @@ export const STREAM_KEPT_BYTES_MAX = 4 * 1024 * 1024;
 /** Unanswered input that an agent keeps for all connections. Above it, a connection may keep only 256 KB. */
 export const AGENT_KEPT_BYTES_MAX = 64 * 1024 * 1024;
 
+/** Large replies that an agent collects for all connections. Above it, a connection cannot move in the middle of one. */
+export const AGENT_OUTPUT_BYTES_MAX = 32 * 1024 * 1024;
+
 /** How long a node keeps the messages of scripts. It replays them to subscribers whose agent has moved. */
 export const REPLAY_MS = 10_000;
 

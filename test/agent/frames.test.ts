@@ -50,6 +50,7 @@ const agentFrame: fc.Arbitrary<AgentFrame> = fc.oneof(
 const nodeFrame: fc.Arbitrary<NodeFrame> = fc.oneof(
   revision,
   credit,
+  fc.record({ kind: kind("part"), handle: number, bytes }),
   fc.record({
     ...{ kind: kind("close"), handle: number },
     ...{ reason: fc.constantFrom(...CLOSE_REASONS), error: textOf() },
@@ -154,6 +155,7 @@ suite("link frames", (test) => {
         ...{ kind: "out", handle: 1, answered: 3, restart: 2, state: a, cursor: b, bytes: a },
         ...{ isResumable: true, isListening: false },
       },
+      { kind: "part", handle: 1, bytes: a },
       { kind: "close", handle: 1, reason: "refused", error: "e" },
       {
         ...{ kind: "status", isReply: true, node: 2, cluster: "c", state: "unready" },
@@ -171,6 +173,7 @@ suite("link frames", (test) => {
         "0501",
         "0601",
         "070103010d01aa01bbaa",
+        "0a01aa",
         "0801010165",
         "090102016301010708",
       ],

@@ -350,6 +350,11 @@ suite("streams on a simulated node", (test) => {
     for (let count = 0; count < 30; count += 1) node.run(publish);
     const second = new TestLink(node);
     second.send(first.resumed());
+    for (let credited = 0; credited < second.text.length;) {
+      const bytes = second.text.length - credited;
+      credited += bytes;
+      second.send({ kind: "credit", handle: 1, bytes });
+    }
 
     let copies = 0;
     for (const { bytes, isResumable } of second.outputs) {

@@ -104,6 +104,7 @@ export const USER_LIMITS: ReadonlyMap<string, readonly LimitRow[]> = new Map<str
       "AGENT_PATIENCE_MS",
       "STREAM_KEPT_BYTES_MAX",
       "AGENT_KEPT_BYTES_MAX",
+      "AGENT_OUTPUT_BYTES_MAX",
       "REPLAY_MS",
       "REPLAY_BYTES_MAX",
       "LINK_IDLE_MS",

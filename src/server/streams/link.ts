@@ -73,6 +73,12 @@ export class Link implements StreamCarrier {
     this.#wantFlush();
   }
 
+  sendEncoded(frames: Uint8Array): void {
+    if (this.#isClosed) return;
+    this.#writer.bytes(frames);
+    this.#wantFlush();
+  }
+
   /** Writes a status without waiting for the end of the event loop iteration, which may be long. */
   sendNow(status: StatusFrame, times: number): void {
     if (this.#isClosed) return;

@@ -3,8 +3,10 @@ import { EventEmitter } from "node:events";
 import { CREDIT_BYTES_MIN, DATA_OVERHEAD_BYTES, WINDOW_BYTES } from "../../agent/frames.ts";
 import type { Millis } from "../../base/ids.ts";
 import type { Scheduler } from "../../base/ports.ts";
+import type { StreamOutbox } from "./stream-outbox.ts";
 
 export interface SocketOwner {
+  /** Must pass the bytes to the outbox. */
   output(bytes: Uint8Array): void;
   credit(bytes: number): void;
   /** Called once. `isComplete` is true if the connection has answered every command that it started. */
@@ -12,11 +14,11 @@ export interface SocketOwner {
 }
 
 export class StreamSocket extends EventEmitter {
-  /** The output beyond the agent's window. It has been sent, but counts as unsent, so the usual limits apply. */
+  /** The output beyond the agent's window. The usual limits on unsent output apply to it. */
   writableLength = 0;
   readonly #owner: SocketOwner;
   readonly #scheduler: Scheduler;
-  #uncreditedOutput = 0;
+  readonly #outbox: StreamOutbox;
   /** The part of the agent's window that its input has used, and the part of that which the connection has read. */
   #usedWindow = 0;
   #readWindow = 0;
@@ -24,13 +26,15 @@ export class StreamSocket extends EventEmitter {
   #held: (Buffer | null)[] = [];
   #isPaused = false;
   #hasInputEnded = false;
+  #isEnding = false;
   #isClosed = false;
   #timeout: { readonly ms: Millis; readonly task: () => void; readonly cancel: () => void } | null =
     null;
 
-  constructor(owner: SocketOwner, scheduler: Scheduler) {
+  constructor(owner: SocketOwner, outbox: StreamOutbox, scheduler: Scheduler) {
     super();
     this.#owner = owner;
+    this.#outbox = outbox;
     this.#scheduler = scheduler;
   }
 
@@ -55,18 +59,19 @@ export class StreamSocket extends EventEmitter {
 
   /** Returns false if the agent credits more than it was sent. */
   credited(bytes: number): boolean {
-    if (bytes > this.#uncreditedOutput) return false;
+    if (!this.#outbox.credited(bytes)) return false;
     const wasFull = this.writableLength > 0;
-    this.#countOutput(-bytes);
+    this.writableLength = this.#outbox.excessBytes;
     if (this.#timeout !== null) this.setTimeout(this.#timeout.ms, this.#timeout.task);
-    if (wasFull && this.writableLength === 0) this.emit("drain");
+    if (this.#isEnding) this.end();
+    else if (wasFull && this.writableLength === 0) this.emit("drain");
     return true;
   }
 
   write(bytes: Uint8Array): void {
     if (this.#isClosed) return;
-    this.#countOutput(bytes.length);
     this.#owner.output(bytes);
+    this.writableLength = this.#outbox.excessBytes;
   }
 
   pause(): void {
@@ -84,9 +89,10 @@ export class StreamSocket extends EventEmitter {
     if (!this.#isClosed) this.#timeout = { ms, task, cancel: this.#scheduler.after(ms, task) };
   }
 
-  /** Closes both directions, because the agent has all output and closes the application's connection itself. */
+  /** Closes both directions once the agent has all output. It closes the application's connection itself. */
   end(): void {
-    this.#close(true);
+    this.#isEnding = true;
+    if (this.#outbox.isEmpty) this.#close(true);
   }
 
   destroy(): void {
@@ -101,6 +107,7 @@ export class StreamSocket extends EventEmitter {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#held = [];
+    this.#outbox.discard();
     this.#timeout?.cancel();
     this.#owner.closed(isComplete);
     this.#scheduler.defer(() => this.emit("close"));
@@ -124,10 +131,5 @@ export class StreamSocket extends EventEmitter {
       this.#readWindow = 0;
     }
     this.emit("data", chunk, isBorrowed);
-  }
-
-  #countOutput(bytes: number): void {
-    this.#uncreditedOutput += bytes;
-    this.writableLength = Math.max(0, this.#uncreditedOutput - WINDOW_BYTES);
   }
 }

@@ -2,7 +2,7 @@
  * One application connection that arrives through an agent. It is an ordinary `Connection` on a virtual socket. This
  * class names its commands, and tells the agent how to resume it. `agent/README.md` has the invariants.
  */
-import type { CloseReason, DataFrame, Login, NodeFrame, OpenFrame } from "../../agent/frames.ts";
+import type { CloseReason, DataFrame, Login, OpenFrame } from "../../agent/frames.ts";
 import { present } from "../../base/assert.ts";
 import type { CommandName } from "../../base/command-name.ts";
 import type { WallMillis } from "../../base/ids.ts";
@@ -25,6 +25,8 @@ import type { ConnectionStream, StreamCommand } from "./connection-stream.ts";
 import { MessageCursor } from "./message-cursor.ts";
 import type { MessageLog } from "./message-log.ts";
 import { StreamMessages } from "./stream-messages.ts";
+import type { OutboxLink } from "./stream-outbox.ts";
+import { StreamOutbox } from "./stream-outbox.ts";
 import { StreamSocket } from "./stream-socket.ts";
 import type { StreamState } from "./stream-state.ts";
 import { decodeState, encodeState, restoreVersions } from "./stream-state.ts";
@@ -43,10 +45,7 @@ export interface StreamHost {
 }
 
 /** The link of a stream. */
-export interface StreamCarrier {
-  /** The revision of the frames that both sides know. It is final before the first stream opens. */
-  readonly revision: number;
-  send(frame: NodeFrame): void;
+export interface StreamCarrier extends OutboxLink {
   /** Requests a call of {@link Stream.flush} after the connections have written their output. */
   wantsFlush(stream: Stream): void;
   loggedIn(connection: Connection): void;
@@ -65,6 +64,7 @@ export class Stream implements ConnectionStream {
   #connection: Connection | null = null;
   readonly #host: StreamHost;
   readonly #carrier: StreamCarrier;
+  readonly #outbox: StreamOutbox;
   readonly #id: string;
   readonly #agentLogin: Login | null;
   #ownLogin: Login | null = null;
@@ -98,6 +98,7 @@ export class Stream implements ConnectionStream {
     this.handle = handle;
     this.#host = host;
     this.#carrier = carrier;
+    this.#outbox = new StreamOutbox(carrier);
     this.#id = frame.id;
     this.#agentLogin = frame.login;
     this.#opened = { restart, answered, resentThrough };
@@ -122,6 +123,7 @@ export class Stream implements ConnectionStream {
         closed: (isComplete) =>
           this.#close(!this.#isDismissed ? "ended" : isComplete ? "dismissed" : "dropped"),
       },
+      this.#outbox,
       host.scheduler,
     );
   }
@@ -309,7 +311,7 @@ export class Stream implements ConnectionStream {
       this.#restoring !== null ||
       messages !== null ||
       (connection?.session.tracking ?? null) !== null;
-    this.#carrier.send({
+    this.#outbox.send({
       kind: "out",
       handle: this.handle,
       answered: this.#answered,
