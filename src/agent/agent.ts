@@ -1,6 +1,7 @@
 /** The agent: assigns the application's connections to links, and moves them when a node fails. See `README.md`. */
 import type { Millis } from "../base/ids.ts";
 import { AGENT_PATIENCE_MS } from "../base/limits.ts";
+import { LATE_MS } from "./frames.ts";
 import { Judge, TROUBLE_TEXTS } from "./judge.ts";
 import type { Link } from "./link.ts";
 import { Links } from "./links.ts";
@@ -12,8 +13,14 @@ import { Stream } from "./stream.ts";
 /** The intervals of the agent's timer: while something is awaited, while a stream receives messages, and otherwise. */
 const TICK_MS = { busy: 25, listening: 100, idle: 250 };
 
-/** The intervals of probes: once a reply has been awaited for that long, while a stream receives messages, and otherwise. */
-const PROBE_MS = { urgent: 50, listening: 90, idle: 1_000 };
+/**
+ * While something is late, the agent probes all links. The interval grows with the delay, because the probes of a
+ * large fleet could keep a slow cluster slow, and because a blocking command is late for as long as it waits.
+ */
+const URGENT_PROBE = { leastMs: 50, mostMs: 1_000, shareOfDelay: 1 / 8 };
+
+/** The link of a reply that has been awaited for this long is watched, because its probes now become rarer. */
+const LONG_WAIT_MS: Millis = URGENT_PROBE.leastMs / URGENT_PROBE.shareOfDelay;
 
 /** Connections wait this long for a ready node before they use an unready one, whose errors name the cause. */
 const UNREADY_WAIT_MS: Millis = 2_500;
@@ -39,7 +46,7 @@ export class Agent {
   readonly #relays = new Set<Relay>();
   /** The streams that wait for replies on a link. */
   readonly #waiting = new Set<Stream>();
-  /** The streams that receive messages on a link. Only probes show that their node has failed. */
+  /** The streams that receive messages on a link. Only heartbeats and probes show that their node has failed. */
   readonly #listening = new Set<Stream>();
   /** The streams that wait for a link, each with the time since when. */
   readonly #homeless = new Map<Stream, Millis>();
@@ -48,6 +55,8 @@ export class Agent {
   /** Why the agent has no current link, and since when. */
   #vacancy: { readonly from: string | null; readonly reason: string; readonly sinceMs: Millis };
   #hasAttached = false;
+  /** Since when a link in use has been late or in trouble. */
+  #lateSinceMs: Millis | null = null;
   /** A link that the agent prefers to the current one, and when it will be used if it keeps working. */
   #return: { readonly link: Link<Stream>; readonly atMs: Millis } | null = null;
   /** The node to which new connections are relayed, and since when one has been available. */
@@ -82,7 +91,11 @@ export class Agent {
       },
     };
     this.#links = new Links<Stream>(addresses, ports, {
-      changed: () => this.#choose(ports.clock.monotonicMs()),
+      changed: () => {
+        const nowMs = ports.clock.monotonicMs();
+        this.#choose(nowMs);
+        if (this.#links.open().some((link) => link.isLate(nowMs))) this.#schedule(TICK_MS.busy);
+      },
       lost: (link, problem) => {
         if (link === this.#current) this.#vacate(problem);
         this.#choose(ports.clock.monotonicMs());
@@ -208,20 +221,31 @@ export class Agent {
       if (nowMs - sinceMs < AGENT_PATIENCE_MS) break;
       stream.close(`no node was available for ${AGENT_PATIENCE_MS / 1000} seconds`);
     }
-    const isUrgent =
-      hasTrouble || this.#judge.hasSuspect || this.#homeless.size > 0 || this.#isOverdue(nowMs);
+    const isUrgent = this.#probe(nowMs, hasTrouble);
     const pace = this.#listening.size > 0 ? "listening" : "idle";
-    this.#links.probe(nowMs, PROBE_MS[isUrgent ? "urgent" : pace], isUrgent || pace !== "idle");
     this.#schedule(TICK_MS[isUrgent || !isSettled || this.#waiting.size > 0 ? "busy" : pace]);
   }
 
-  #isOverdue(nowMs: Millis): boolean {
-    for (const { progressAtMs } of this.#waiting)
-      if (nowMs - progressAtMs >= PROBE_MS.urgent) return true;
-    const isLate = (link: Link<Stream>): boolean =>
-      link.streams.size > 0 &&
-      Math.max(link.silentMs(nowMs), link.status?.stalledMs ?? 0) >= PROBE_MS.urgent;
-    return this.#listening.size > 0 && this.#links.open().some(isLate);
+  /** Watches and probes the links. Returns true if something is late. */
+  #probe(nowMs: Millis, hasTrouble: boolean): boolean {
+    const open = this.#links.open();
+    const watched = new Set<Link<Stream> | null>();
+    for (const { link } of this.#listening) watched.add(link);
+    let delayMs = this.#judge.hasSuspect || this.#homeless.size > 0 ? 0 : Infinity;
+    for (const { link, progressAtMs } of this.#waiting) {
+      const waitedMs = nowMs - progressAtMs;
+      if (waitedMs >= LATE_MS) delayMs = Math.min(delayMs, waitedMs);
+      if (waitedMs >= LONG_WAIT_MS) watched.add(link);
+    }
+    for (const link of open) link.watch(watched.has(link), nowMs);
+    const isLate = (): boolean => hasTrouble || open.some((link) => link.isLate(nowMs));
+    this.#lateSinceMs = isLate() ? (this.#lateSinceMs ?? nowMs) : null;
+    delayMs = Math.min(delayMs, nowMs - (this.#lateSinceMs ?? -Infinity));
+    const { leastMs, mostMs, shareOfDelay } = URGENT_PROBE;
+    const intervalMs = Math.min(mostMs, Math.max(leastMs, delayMs * shareOfDelay));
+    this.#links.probe(nowMs, delayMs === Infinity ? null : intervalMs);
+    // The probe for a missing heartbeat makes its link late.
+    return delayMs !== Infinity || isLate();
   }
 
   /** Returns the open links in the order of preference, except that young ones come last. */

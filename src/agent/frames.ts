@@ -47,6 +47,12 @@ export const CREDIT_BYTES_MIN = WINDOW_BYTES / 4;
 /** Each `data` frame uses this much of the window in addition to its payload, for the memory that it takes. */
 export const DATA_OVERHEAD_BYTES = 128;
 
+/** The intervals of a node's heartbeats: on a link that its agent watches, and on any other. */
+export const HEARTBEAT_MS = { watched: 200, other: 1_000 } as const;
+
+/** A reply, a status or a check of the leaders that takes this long makes the agent compare its links. */
+export const LATE_MS: Millis = 50;
+
 export interface Login {
   /** Both strings have one character per byte. */
   readonly user: string;
@@ -109,6 +115,8 @@ export type AgentFrame =
   | (OnStream & { readonly kind: "end" })
   /** The stream has left this link. The node drops the commands that have not started. */
   | (OnStream & { readonly kind: "leave" })
+  /** Selects the interval of heartbeats. The agent watches a link while it expects messages or late replies there. */
+  | { readonly kind: "watch"; readonly isWatched: boolean }
   /** Requests a `status` frame. It is urgent if the agent is waiting for replies or doubts a link. */
   | { readonly kind: "probe"; readonly isUrgent: boolean };
 
@@ -170,13 +178,20 @@ export interface StatusFrame {
   readonly stalledMs: Millis;
 }
 
+/** A periodic status. Unlike a reply, it does not show that the node receives the agent's frames. */
+export interface HeartbeatFrame {
+  readonly kind: "heartbeat";
+  readonly status: StatusFrame;
+}
+
 export type NodeFrame =
   | RevisionFrame
   | OutFrame
   | PartFrame
   | CreditFrame
   | CloseFrame
-  | StatusFrame;
+  | StatusFrame
+  | HeartbeatFrame;
 
 const CODES = {
   open: 1,
@@ -190,11 +205,13 @@ const CODES = {
   close: 8,
   status: 9,
   part: 10,
+  heartbeat: 20,
+  watch: 21,
 };
 
 const OUT_FLAGS = { isResumable: 1, isListening: 2, hasState: 4, hasCursor: 8 };
 
-const HEADER_BYTES = 4;
+export const HEADER_BYTES = 4;
 
 const PORT_MAX = 65_535;
 
@@ -230,6 +247,12 @@ export function writeFrame(writer: ByteWriter, frame: AgentFrame | NodeFrame): v
       break;
     case "probe":
       writer.u8(Number(frame.isUrgent));
+      break;
+    case "watch":
+      writer.u8(Number(frame.isWatched));
+      break;
+    case "heartbeat":
+      writeStatus(writer, frame.status);
       break;
     case "close":
       writer.u8(CLOSE_REASONS.indexOf(frame.reason));
@@ -305,6 +328,7 @@ export function decodeNodeFrame(body: Uint8Array): NodeFrame | null {
 
 function readAgentFrame(reader: ByteReader): AgentFrame | null {
   const code = reader.u8();
+  if (code === CODES.watch) return { kind: "watch", isWatched: readFlag(reader) };
   if (code === CODES.probe) return { kind: "probe", isUrgent: readFlag(reader) };
   const handle = reader.varint();
   switch (code) {
@@ -356,6 +380,10 @@ function readOpen(reader: ByteReader, handle: number): OpenFrame | null {
 
 function readNodeFrame(reader: ByteReader): NodeFrame | null {
   const code = reader.u8();
+  if (code === CODES.heartbeat) {
+    const status = readStatus(reader);
+    return status && { kind: "heartbeat", status };
+  }
   if (code === CODES.status) return readStatus(reader);
   const handle = reader.varint();
   switch (code) {

@@ -5,6 +5,8 @@ import type { AgentFrame, CloseFrame, OutFrame, StatusFrame } from "./frames.ts"
 import {
   decodeNodeFrame,
   FrameSplitter,
+  HEADER_BYTES,
+  LATE_MS,
   LATEST_REVISION,
   LINK_ACCEPTED,
   LINK_REQUEST,
@@ -13,6 +15,7 @@ import {
   writeFrame,
 } from "./frames.ts";
 import type { AgentPorts, Pipe } from "./ports.ts";
+import { ProbePace } from "./probe-pace.ts";
 import { bytesOf, ReplyLine } from "./reply-line.ts";
 
 /** The replies of releases that have no links. They check the login and the permissions first, or the subcommand. */
@@ -51,14 +54,13 @@ export class Link<Stream extends LinkedStream> {
   revision: number = REVISIONS.v0_11;
   /** When the last bytes arrived, or else when the link was dialled. */
   heardAtMs: Millis;
-  /** When the latest probe was sent. The request for the link counts as the first one. */
-  probedAtMs: Millis;
   /** An estimate that ignores delays, because those of a busy node would make the agent too patient. */
   roundTripMs: Millis = 0;
   /** When the node should have worked through the bursts of input that it has reported. */
   busyUntilMs: Millis = -Infinity;
   #acceptedAtMs: Millis = Infinity;
-  #isProbeOpen = true;
+  /** The bytes of heartbeats in the chunk that is being read. */
+  #heartbeatBytes = 0;
   #statusAtMs: Millis = 0;
   #nextHandle = 1;
   #isClosed = false;
@@ -67,6 +69,7 @@ export class Link<Stream extends LinkedStream> {
   readonly #ports: AgentPorts;
   readonly #owner: LinkOwner;
   readonly #pipe: Pipe;
+  readonly #pace: ProbePace;
   readonly #writer = new ByteWriter();
   readonly #splitter = new FrameSplitter(NODE_FRAME_BYTES_MAX);
 
@@ -75,7 +78,7 @@ export class Link<Stream extends LinkedStream> {
     this.#ports = ports;
     this.#owner = owner;
     this.heardAtMs = ports.clock.monotonicMs();
-    this.probedAtMs = this.heardAtMs;
+    this.#pace = new ProbePace(this.heardAtMs);
     this.#pipe = ports.dial(address, {
       data: (bytes) => this.#received(bytes),
       drained: () => undefined,
@@ -85,9 +88,26 @@ export class Link<Stream extends LinkedStream> {
     this.#pipe.write(bytesOf(LINK_REQUEST));
   }
 
+  get probedAtMs(): Millis {
+    return this.#pace.probedAtMs;
+  }
+
+  /** Requests frequent heartbeats, or ends them. */
+  watch(isWatched: boolean, nowMs: Millis): void {
+    if (isWatched === this.#pace.isWatched) return;
+    this.#pace.watch(isWatched, nowMs);
+    if (this.revision >= REVISIONS.v0_13) this.send({ kind: "watch", isWatched });
+  }
+
+  /** True if the link is watched, and its node or that node's leaders are slow to respond. */
+  isLate(nowMs: Millis): boolean {
+    const delayMs = Math.max(this.silentMs(nowMs), this.status?.stalledMs ?? 0);
+    return this.#pace.isWatched && delayMs >= LATE_MS;
+  }
+
   /** Returns how long the node has sent nothing although it owes a status. */
   silentMs(nowMs: Millis): Millis {
-    return this.#isProbeOpen ? nowMs - Math.max(this.probedAtMs, this.heardAtMs) : 0;
+    return this.#pace.silentMs(nowMs);
   }
 
   /** True while the node may lack messages that a subscriber of another node still needs. It keeps them from its first link on. */
@@ -117,11 +137,16 @@ export class Link<Stream extends LinkedStream> {
     this.#ports.scheduler.defer(this.#flushAsScheduled);
   }
 
-  /** Sends a probe unless one is unanswered. It is written at once, so that a pause of the agent is not silence. */
-  probe(nowMs: Millis, isUrgent: boolean): void {
-    if (this.#isProbeOpen || this.#isClosed) return;
-    this.#isProbeOpen = true;
-    this.probedAtMs = nowMs;
+  /**
+   * Sends a probe if one is due, and none is unanswered. `urgentMs` is their interval while the agent compares its links,
+   * or null. The probe is written at once, so that a pause of the agent is not silence.
+   */
+  probe(nowMs: Millis, urgentMs: Millis | null): void {
+    const pace = this.#pace;
+    if (pace.isProbeOpen || this.#isClosed) return;
+    if (nowMs - pace.probedAtMs < (urgentMs ?? Infinity) && !pace.isDue(nowMs)) return;
+    pace.probed(nowMs);
+    const isUrgent = urgentMs !== null || pace.isWatched;
     writeFrame(this.#writer, { kind: "probe", isUrgent });
     this.flush();
   }
@@ -156,9 +181,11 @@ export class Link<Stream extends LinkedStream> {
   #received(chunk: Uint8Array): void {
     if (this.#isClosed) return;
     this.heardAtMs = this.#ports.clock.monotonicMs();
+    this.#heartbeatBytes = 0;
     const frames = this.#greeting === null ? chunk : this.#readGreeting(this.#greeting, chunk);
     if (frames !== null && !this.#splitter.push(frames, this.#frameCame))
       this.fail("the node sent a malformed frame");
+    if (this.#heartbeatBytes < chunk.length) this.#pace.outputCame(this.heardAtMs);
   }
 
   /** Returns the bytes that follow the node's acceptance, or null until then. */
@@ -180,8 +207,12 @@ export class Link<Stream extends LinkedStream> {
   readonly #frameCame = (body: Uint8Array): boolean => {
     const frame = decodeNodeFrame(body);
     if (frame === null) return false;
-    if (frame.kind === "status") this.#statusCame(frame);
-    else if (frame.kind === "revision") {
+    if (frame.kind === "status") this.#statusCame(frame, false);
+    else if (frame.kind === "heartbeat") {
+      this.#heartbeatBytes += HEADER_BYTES + body.length;
+      this.#pace.heartbeatCame(this.heardAtMs);
+      this.#statusCame(frame.status, true);
+    } else if (frame.kind === "revision") {
       this.revision = Math.min(frame.latest, LATEST_REVISION);
       this.send({ kind: "revision", latest: LATEST_REVISION });
     } else {
@@ -194,17 +225,17 @@ export class Link<Stream extends LinkedStream> {
     return !this.#isClosed;
   };
 
-  #statusCame(status: StatusFrame): void {
+  #statusCame(status: StatusFrame, isHeartbeat: boolean): void {
     const previous = this.status;
     if (previous === null) this.#acceptedAtMs = this.heardAtMs;
     this.status = status;
     this.#statusAtMs = this.heardAtMs;
-    if (!status.isReply && status.state === "ready") {
+    if (!status.isReply && !isHeartbeat && status.state === "ready") {
       const leftMs = Math.max(0, this.busyUntilMs - this.heardAtMs) + BURST_MS.perReport;
       this.busyUntilMs = this.heardAtMs + Math.min(leftMs, BURST_MS.most);
     }
-    if (status.isReply && this.#isProbeOpen) {
-      this.#isProbeOpen = false;
+    if (status.isReply && this.#pace.isProbeOpen) {
+      this.#pace.isProbeOpen = false;
       // The first sample includes the handshakes of TCP and TLS. Later ones correct it.
       const sampleMs = this.heardAtMs - this.probedAtMs;
       const isLower = previous === null || sampleMs < this.roundTripMs;

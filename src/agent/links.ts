@@ -102,10 +102,9 @@ export class Links<Stream extends LinkedStream> {
     }
   }
 
-  /** Probes each link that has not been probed for `intervalMs`. */
-  probe(nowMs: Millis, intervalMs: Millis, isUrgent: boolean): void {
-    for (const { link } of this.#targets)
-      if (link !== null && nowMs - link.probedAtMs >= intervalMs) link.probe(nowMs, isUrgent);
+  /** See {@link Link.probe}. */
+  probe(nowMs: Millis, urgentMs: Millis | null): void {
+    for (const { link } of this.#targets) link?.probe(nowMs, urgentMs);
   }
 
   /** Dials and closes links. `current` stays open. Returns false if it should be called again soon. */

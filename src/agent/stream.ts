@@ -79,6 +79,10 @@ export class Stream implements PipeEvents, LinkedStream {
     return this.#isNew;
   }
 
+  get link(): Link<Stream> | null {
+    return this.#link;
+  }
+
   get hasRequests(): boolean {
     return this.#answered < this.#input.end;
   }

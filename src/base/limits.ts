@@ -1348,5 +1348,5 @@ export const REPLAY_MS = 10_000;
 /** Memory for the messages that a node keeps for replay. A subscriber that needs an older message is closed. */
 export const REPLAY_BYTES_MAX = 16 * 1024 * 1024;
 
-/** Silence after which a node closes the link of an agent. A working agent probes once per second. */
+/** Silence after which a node closes the link of an agent. A working agent probes at least every ten seconds. */
 export const LINK_IDLE_MS = 60_000;

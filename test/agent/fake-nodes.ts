@@ -1,10 +1,18 @@
 /** A real agent in virtual time, with scripted nodes that echo their input. */
 import { Agent } from "../../src/agent/agent.ts";
-import type { Login, NodeFrame, OpenFrame, StatusFrame } from "../../src/agent/frames.ts";
+import type {
+  AgentFrame,
+  Login,
+  NodeFrame,
+  OpenFrame,
+  StatusFrame,
+} from "../../src/agent/frames.ts";
 import {
   AGENT_FRAME_BYTES_MAX,
   decodeAgentFrame,
   FrameSplitter,
+  HEARTBEAT_MS,
+  LATEST_REVISION,
   LINK_ACCEPTED,
   LINK_REQUEST,
   writeFrame,
@@ -31,6 +39,11 @@ export class FakeNode {
   };
   isOlderRelease = false;
   isUp = true;
+  /** False for a node before 0.13.0. Set it before the agent starts. */
+  hasHeartbeats = false;
+  /** True while the frames of agents are lost. */
+  isDeaf = false;
+  readonly frames: AgentFrame[] = [];
   readonly opened: OpenFrame[] = [];
   /** What has arrived outside of links. */
   relayed = "";
@@ -110,15 +123,34 @@ export class FakeNode {
       writeFrame(writer, frame);
       reply(writer.take());
     };
-    const report = (isReply = true): void =>
-      send({ kind: "status", isReply, node: 1, stamp: 0, ...this.status });
+    const status = (isReply: boolean): StatusFrame => ({
+      kind: "status",
+      isReply,
+      node: 1,
+      stamp: 0,
+      ...this.status,
+    });
+    const report = (isReply = true): void => send(status(isReply));
     this.#reporters.push(report);
     reply(Buffer.from(LINK_ACCEPTED));
+    let isWatched = false;
+    const beat = (atMs: number): void => {
+      if (isWatched || atMs % HEARTBEAT_MS.other === 0)
+        send({ kind: "heartbeat", status: status(false) });
+      this.process.post(HEARTBEAT_MS.watched * 1000, () => beat(atMs + HEARTBEAT_MS.watched));
+    };
+    if (this.hasHeartbeats) {
+      send({ kind: "revision", latest: LATEST_REVISION });
+      beat(HEARTBEAT_MS.watched);
+    }
     report();
     return (chunk) =>
       void splitter.push(chunk, (body) => {
         const frame = present(decodeAgentFrame(body), "the agent's frames are valid");
+        if (this.isDeaf) return true;
+        this.frames.push(frame);
         if (frame.kind === "probe") report();
+        else if (frame.kind === "watch") ({ isWatched } = frame);
         else if (frame.kind === "end")
           send({ kind: "close", handle: frame.handle, reason: "ended", error: "" });
         else if (frame.kind === "open") {

@@ -46,6 +46,7 @@ export class Link implements StreamCarrier {
   readonly #dirty = new Set<Stream>();
   #lastHandle = 0;
   #isAdmitted = false;
+  #isWatched = false;
   #isFlushWanted = false;
   #hasAnsweredProbe = false;
   #isClosed = false;
@@ -83,6 +84,17 @@ export class Link implements StreamCarrier {
   sendNow(status: StatusFrame, times: number): void {
     if (this.#isClosed) return;
     for (let count = 0; count < times; count += 1) writeFrame(this.#writer, status);
+    this.#write();
+  }
+
+  /** True if the agent needs frequent heartbeats. */
+  get isWatched(): boolean {
+    return this.#isWatched && this.streams.size > 0;
+  }
+
+  sendHeartbeat(status: StatusFrame): void {
+    if (this.revision < REVISIONS.v0_13 || this.socket.writableLength >= OUTPUT_PAUSE_BYTES) return;
+    writeFrame(this.#writer, { kind: "heartbeat", status });
     this.#write();
   }
 
@@ -156,6 +168,10 @@ export class Link implements StreamCarrier {
     if (frame.kind === "revision") {
       this.revision = Math.min(frame.latest, LATEST_REVISION);
       return this.#lastHandle === 0;
+    }
+    if (frame.kind === "watch") {
+      this.#isWatched = frame.isWatched;
+      return true;
     }
     if (frame.kind === "open") return this.#open(frame);
     const stream = this.streams.get(frame.handle);

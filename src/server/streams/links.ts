@@ -14,6 +14,7 @@ import type { Connection } from "../connection.ts";
 import * as errors from "../error-replies.ts";
 import type { PubSub } from "../pubsub.ts";
 import type { Counters } from "../statistics.ts";
+import { Heartbeats } from "./heartbeats.ts";
 import { LeaderCheck } from "./leader-check.ts";
 import type { LinkHost } from "./link.ts";
 import { Link } from "./link.ts";
@@ -54,6 +55,7 @@ export class Links {
   readonly #server: LinkServer;
   readonly #links = new Map<number, Link>();
   readonly #check: LeaderCheck;
+  readonly #heartbeats: Heartbeats;
   readonly #warning = new WarningThrottle();
   #dirty: Link[] = [];
   /** The server's busy time at the last flush or report, and when a command last checked it. */
@@ -66,6 +68,12 @@ export class Links {
     this.#core = core;
     this.#server = server;
     this.#check = new LeaderCheck(core);
+    this.#heartbeats = new Heartbeats({
+      clock: core.clock,
+      scheduler: core.scheduler,
+      links: this.#links,
+      status: (isUrgent) => ({ ...this.#status(isUrgent ? "urgent" : "idle"), isReply: false }),
+    });
   }
 
   /** The agents that have streams on this node, and those streams. */
@@ -87,6 +95,7 @@ export class Links {
     this.#host ??= this.#createHost();
     if (this.#links.size === 0) this.#reportedBusyMs = this.#server.busyMs();
     this.#links.set(id, new Link(id, socket, this.#host));
+    this.#heartbeats.start();
   }
 
   close(id: number): void {
