@@ -1,0 +1,118 @@
+/** Real agents and three real nodes in virtual time, without a workload. */
+import { Agent } from "../../src/agent/agent.ts";
+import type { Login } from "../../src/agent/frames.ts";
+import { present } from "../../src/base/assert.ts";
+import type { NodeId } from "../../src/base/ids.ts";
+import { Prng } from "../../src/base/prng.ts";
+import type { NodeCore } from "../../src/core/node-core.ts";
+import { DEFAULT_TIMINGS } from "../../src/group/timings.ts";
+import { AppConnection, type Result } from "../sim/agents/connection.ts";
+import { inject } from "../sim/agents/node-faults.ts";
+import { drawShape, type ChaosFault } from "../sim/agents/scenario.ts";
+import { Wires } from "../sim/agents/wires.ts";
+import { SimCluster } from "../sim/disaster/sim-cluster.ts";
+import { EventQueue } from "../sim/event-queue.ts";
+import { NodeClock } from "../sim/host/node-clock.ts";
+import { SimProcess } from "../sim/host/process.ts";
+import { FrontEnd } from "../sim/real-clients/front-end.ts";
+import { drawSwarm } from "../sim/swarm.ts";
+import { Tally } from "../sim/tally.ts";
+import { Trace } from "../sim/trace.ts";
+
+const ignore = (): void => undefined;
+
+export const NODES: readonly NodeId[] = [1, 2, 3];
+
+export interface SimAgent {
+  login: Login | null;
+  /** The node in use. */
+  node: NodeId;
+  /** The number of writes to its links. */
+  writes: number;
+  readonly messages: string[];
+  connect(): AppConnection;
+  stop(): void;
+}
+
+export class SimFleet {
+  readonly events = new EventQueue();
+  readonly #random: Prng;
+  readonly #cluster: SimCluster;
+  readonly #wires: Wires;
+  readonly #frontEnds = new Map<NodeId, FrontEnd>();
+
+  constructor(seed = "fleet") {
+    const { events } = this;
+    const random = (this.#random = new Prng(seed));
+    const shape = drawShape(random, "single");
+    const swarm = drawSwarm(random, { ...shape, nodes: 3, groups: 1, placement: "off" });
+    const parts = { events, tally: new Tally(), trace: new Trace("off", ignore) };
+    this.#wires = new Wires(events, random);
+    this.#cluster = new SimCluster(parts, swarm, random, { timings: DEFAULT_TIMINGS });
+    this.#cluster.frontEnd = (node) => {
+      const frontEnd = new FrontEnd(node, swarm, 0);
+      this.#frontEnds.set(node.id, frontEnd);
+      return frontEnd;
+    };
+    this.#cluster.start();
+    this.pass(4_000);
+  }
+
+  pass(ms: number): void {
+    this.events.runUntil(this.events.nowUs + ms * 1000);
+  }
+
+  core(node: NodeId): NodeCore {
+    return present(this.#cluster.nodes[node - 1]?.core ?? null, "the node is running");
+  }
+
+  inject(fault: ChaosFault, node: NodeId, forMs: number): void {
+    const [cluster, wires, frontEnds] = [this.#cluster, this.#wires, this.#frontEnds];
+    const parts = { cluster, wires, frontEnds, agents: [], random: this.#random };
+    inject(parts, fault, present(cluster.nodes[node - 1], "the node exists"), forMs);
+  }
+
+  /** Sends commands, whose words are separated by spaces, and waits for their replies. */
+  call(connection: AppConnection, ...commands: readonly string[]): readonly Result[] {
+    const results: Result[] = [];
+    connection.send(
+      commands.map((command) => command.split(" ")),
+      (replies) => results.push(...replies),
+    );
+    for (let ms = 0; results.length === 0 && ms < 10_000; ms += 1) this.pass(1);
+    return results;
+  }
+
+  startAgent(name: string, nodes = NODES, login: Login | null = null): SimAgent {
+    const random = this.#random.split(name);
+    const process = new SimProcess(this.events, { turnUs: 0 }, ignore);
+    const clock = new NodeClock(this.events, {
+      monotonicMs: 0,
+      wallMs: 0,
+      ppm: 0,
+      onReading: ignore,
+    });
+    const message = (_: string, text: string): void => void agent.messages.push(text);
+    const agent: SimAgent = {
+      ...{ login, node: 0, writes: 0, messages: [] },
+      connect: () => new AppConnection({ name, message, closed: ignore }, core, process, random),
+      stop: () => core.destroy(),
+    };
+    const core: Agent = new Agent(nodes.map(String), {
+      ...{ clock, scheduler: process.scheduler(clock), login: () => agent.login },
+      random: () => random.next() / 2 ** 32,
+      randomBytes: (count) => String(random.next()).padEnd(count, ".").slice(0, count),
+      report: (event) => {
+        if (event.kind === "moved") agent.node = Number(event.to);
+      },
+      dial: (address, events) => {
+        const server = this.#frontEnds.get(Number(address));
+        const listening = server?.isListening === true ? server : null;
+        const pipe = this.#wires.dial(Number(address), listening, process, events);
+        return { ...pipe, write: (bytes) => ((agent.writes += 1), pipe.write(bytes)) };
+      },
+    });
+    this.pass(500);
+    return agent;
+  }
+}
