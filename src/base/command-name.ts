@@ -16,6 +16,8 @@ export interface CommandName {
    */
   readonly releaseAfter: number;
   readonly releaseThrough: number;
+  /** Only for a lock request or a blocking pop that moves with its stream. Each later copy has a higher number. */
+  readonly attempt?: number;
 }
 
 export const STREAM_ID_BYTES = 16;
@@ -26,6 +28,7 @@ export function isValidName(name: CommandName): boolean {
   if (stream.length !== STREAM_ID_BYTES || !(stamp >= 0 && stamp <= Number.MAX_SAFE_INTEGER)) {
     return false;
   }
+  if (name.attempt !== undefined && !isOffset(name.attempt)) return false;
   return isOffset(offset) && isOffset(releaseAfter) && isOffset(releaseThrough);
 }
 

@@ -110,6 +110,7 @@ export class Checkpoints {
       case "reply-window":
         return replyWindows.restoreRow(row);
       case "receipt":
+      case "wait-receipt":
         return keyspace.receipts.restoreRow(row);
       case "document":
         return keyspace.documents.restoreRow(row);

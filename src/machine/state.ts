@@ -24,7 +24,7 @@ import {
   TICKET_ROW,
   WAITER_ROW,
 } from "./locks/lock-rows.ts";
-import { RECEIPT_ROW } from "./receipts/receipt.ts";
+import { RECEIPT_ROW, WAIT_RECEIPT_ROW } from "./receipts/receipt.ts";
 import { REPLY_WINDOW_ROW } from "./reply-window.ts";
 import { SCRIPT_ROW, TENANT_SCRIPT_ROW } from "./script-cache.ts";
 
@@ -56,6 +56,7 @@ export const ROW_FORMATS = {
   "polling-waiter": POLLING_WAITER_ROW,
   "leased-hash": LEASED_HASH_ROW,
   receipt: RECEIPT_ROW,
+  "wait-receipt": WAIT_RECEIPT_ROW,
 } as const;
 
 export type StateRow = ReturnType<(typeof ROW_FORMATS)[keyof typeof ROW_FORMATS]>;

@@ -188,7 +188,7 @@ export class Proposals {
     const { names } = batch;
     // A node sends names only once group 0 has their feature level. This group may be unable to raise its own while a
     // node is down.
-    const level = names === undefined ? stamp.level : Math.max(stamp.level, FEATURES.receipts);
+    const level = names === undefined ? stamp.level : levelWithNames(stamp.level, names);
     const isBounded =
       level >= FEATURES.stateBytesMax && stateBytesMax < machine.inspect.stateBytesMax;
     const redlockQuorum = quorumToLog(machine, batch.operations, stamp);
@@ -365,4 +365,10 @@ function changesScripts(operation: Operation): boolean {
     return operation.operations.some((part) => part.kind === "eval" && part.body !== null);
   }
   return operation.kind === "script-load" || operation.kind === "script-flush";
+}
+
+function levelWithNames(level: number, names: NonNullable<Entry["names"]>): number {
+  if (level >= FEATURES.namedWaits) return level;
+  const hasWait = names.some((name) => name?.attempt !== undefined);
+  return hasWait ? FEATURES.namedWaits : Math.max(level, FEATURES.receipts);
 }

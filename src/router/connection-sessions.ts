@@ -20,6 +20,7 @@ import { isError } from "../base/reply.ts";
 import type { Group } from "../group/group.ts";
 import { attachmentOf, clearLossOperation } from "../machine/locks/lost-sessions.ts";
 import { nxSessionId } from "../machine/locks/polling/nx-request.ts";
+import { isStreamSession } from "../machine/locks/stream-session.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { ReplySink } from "../group/request.ts";
 import { isMoved } from "../machine/results.ts";
@@ -162,6 +163,8 @@ export class LockSessions {
     group.query("sessions", [self], (views = []) => {
       for (const view of views) {
         if (view.node !== self || view.boot !== boot || view.endsMs !== 0) continue;
+        // The undo of a named wait follows its keys.
+        if (isStreamSession(view.session)) continue;
         this.#ensureEnd(group.id, view.session, { name: `moved ${group.id} ${view.session}` });
       }
     });

@@ -34,7 +34,7 @@ import { grantAfter, isWait } from "./lock-replies.ts";
 import type { RequestHost } from "./lock-request.ts";
 import { LockRequest } from "./lock-request.ts";
 import type { LockSession } from "./lock-session.ts";
-import { hasReceipt, isResent } from "./resends.ts";
+import { hasReceipt, isResent, rejectionOfWrite } from "./resends.ts";
 import { NO_GROUP } from "./routes.ts";
 import { promptMs } from "./staleness-guard.ts";
 
@@ -77,13 +77,13 @@ export class LockRequestTracker implements RequestHost {
     { group, operation }: { readonly group: GroupId; readonly operation: LockRequestOperation },
     sink: RoutedSink,
   ): LockRequest | null {
-    if (isResent(sink.context) && !hasReceipt(operation)) {
+    if (isResent(sink.context) && !hasReceipt(sink.context, operation)) {
       sink.resolve(RESEND_UNKNOWN);
       return null;
     }
     const isFull = !this.table.acceptsWait || this.cleanups.full;
     if (isWait(operation) && (isFull || session.requests.size >= LOCK_REQUESTS_CONNECTION_MAX)) {
-      sink.resolve(errors.TOO_MANY_LOCK_REQUESTS);
+      sink.resolve(rejectionOfWrite(sink.context, errors.TOO_MANY_LOCK_REQUESTS));
       return null;
     }
     const request = this.#create(session, group === NO_GROUP ? 0 : group, operation, sink);

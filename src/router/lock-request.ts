@@ -13,7 +13,8 @@
  * and an element is delivered or put back at most once. Withdrawing an NX request releases nothing, so its grant is
  * always passed on to its `NxWait`.
  *
- * A request with a name is never withdrawn, because another node may deliver its grant from the receipt.
+ * Another node may deliver the grant of a request with a name, so such a request is never withdrawn in this way. A named
+ * wait uses {@link WaitUndo} instead.
  */
 import type { CommandName } from "../base/command-name.ts";
 import { NOT_IN_HEAP } from "../base/heap.ts";
@@ -23,6 +24,7 @@ import type { ErrorReply, Reply } from "../base/reply.ts";
 import * as errors from "../group/error-replies.ts";
 import { isUnknown } from "../group/reply-outcome.ts";
 import type { RequestTrace } from "../group/request-trace.ts";
+import { RESEND_UNKNOWN } from "../machine/error-replies.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { ElementRequest } from "../machine/locks/pops/elements.ts";
 import { canPutBack, putBackOperation } from "../machine/locks/pops/elements.ts";
@@ -43,6 +45,8 @@ import { grantAfter, isNegative, isWait, spentGrant, ticketState } from "./lock-
 import type { LockSession } from "./lock-session.ts";
 import { hasReceipt } from "./resends.ts";
 import { promptMs } from "./staleness-guard.ts";
+import type { UndoOutcome } from "./wait-undo.ts";
+import { WaitUndo } from "./wait-undo.ts";
 
 /** A grant that the client has not received yet. Its lease started at `sinceMs` (boot time) or later. */
 interface HeldBackGrant {
@@ -137,6 +141,8 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
   readonly #isBound: boolean = false;
   /** The blocking pop command, such as BLPOP, or null for a lock request. */
   readonly #pop: ElementRequest | null = null;
+  /** Null unless the request is a named wait. */
+  readonly #undo: WaitUndo | null = null;
   readonly #host: RequestHost;
   #state: State = SENT;
   /** The tasks of {@link afterGrantOf}, and the boot time of the latest. */
@@ -165,7 +171,8 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     this.key = subject.kind === "lock-acquire" ? subject.key : (subject.keys[0] ?? "");
     if (subject.kind !== "lock-acquire") this.#keys = subject.keys;
     this.waits = isWait(subject);
-    if (hasReceipt(subject)) this.name = sink.context?.name ?? null;
+    if (hasReceipt(sink.context, subject)) this.name = sink.context?.name ?? null;
+    if (this.name?.attempt !== undefined) this.#undo = new WaitUndo(host, this, subject, this.name);
     if (this.waits) this.#askedMs = host.context.clock.boottimeMs();
     this.deadlineTick = tick + Math.ceil(subject.waitMs / timings.tickMs) + requestTicks;
     if (subject.kind === "element") this.#pop = subject;
@@ -236,7 +243,7 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
   }
 
   resolve(reply: Reply): void {
-    this.#commandReplied(reply);
+    if (!this.#isUndoing) this.#commandReplied(reply);
     this.session.replied(this.firstGroup);
   }
 
@@ -260,8 +267,13 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
    * blocking pop such as BLPOP is cancelled.
    */
   gone(): void {
-    if (this.#pop !== null) this.abandon();
+    if (this.#pop !== null || this.#undo !== null) this.abandon();
     this.dropClient();
+  }
+
+  leave(): void {
+    this.dropClient();
+    this.stop();
   }
 
   /**
@@ -275,7 +287,12 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
 
   /** The request of a resumable session keeps its queue position, so that the client can continue on another node. */
   stop(): void {
-    if (!this.session.resumable) this.#cancel(this.#isNx ? null : errors.WAIT_STOPPED);
+    if (this.#undo === null) {
+      if (!this.session.resumable) this.#cancel(this.#isNx ? null : errors.WAIT_STOPPED);
+    } else if (!this.isFinished && !this.#isUndoing) {
+      this.#finish(errors.WAIT_STOPPED);
+      this.#undo.unlessResent();
+    }
   }
 
   expire(): void {
@@ -325,6 +342,7 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
 
   /** Handles a reliable report that the wait has ended. */
   ended({ reply, elsewhere, endsMs }: WaitEnd): void {
+    if (this.#isUndoing) return;
     if (this.#isAnswered) {
       this.#finish(null);
       this.#putBack(reply, endsMs);
@@ -350,6 +368,7 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
 
   /** Handles the result of a status check that was sent at the boot time `askedMs`. */
   lookedUp(found: Exclude<RequestState, "moved">, askedMs: Millis): void {
+    if (this.#isUndoing) return;
     if (found === "unknown") {
       this.#notFound();
       return;
@@ -385,7 +404,8 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
 
   /** Fails a blocking pop because no group knows its result. */
   elementLost(): void {
-    this.#finish(errors.ELEMENT_LOST);
+    if (this.#undo === null) this.#finish(errors.ELEMENT_LOST);
+    else if (!this.#isUndoing) this.withdraw(errors.ELEMENT_LOST);
   }
 
   #notFound(): void {
@@ -469,11 +489,14 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
    * reply yet.
    */
   withdraw(reply: Reply): void {
+    // The client may have the result that a named wait would undo.
+    if (this.#undo !== null && this.isFinished) return;
     const progress = this.#progress ?? SENT;
     // WAIT_LOST says that nothing was acquired, which is certain only once the cancellation is done.
     if (this.#state.kind === "cancelling" && this.#state.error === errors.WAIT_LOST)
       this.#finish(reply);
     else this.#answer(reply);
+    this.#undo?.now();
     if (this.name !== null) return;
     if (this.#pop !== null) {
       this.#state = { kind: "reclaiming", progress };
@@ -488,17 +511,28 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
   /** Cancels the request in its group, and replies once that is done. `isGivenUp` is true for CLIENT UNBLOCK. */
   #cancel(error: ErrorReply | null, { isGivenUp } = { isGivenUp: false }): void {
     const progress = this.#progress;
-    if (progress === null || progress !== this.#state || this.name !== null) return;
+    if (progress === null || progress !== this.#state) return;
+    if (this.name !== null && this.#undo === null) return;
     const grant = progress.kind === "queued" ? progress.grant : null;
     this.#state = { kind: "cancelling", error, grant, progress };
+    const sinceMs = this.#host.context.clock.boottimeMs();
+    if (this.#undo !== null) {
+      this.#undo.now((outcome) => this.#undone(outcome, sinceMs), isGivenUp);
+      return;
+    }
     const withdrawal = this.#withdrawal();
     const { level } = this.#host.context.group(this.group).summary;
     const givesUp = isGivenUp && level >= FEATURES.givenUpTogether;
-    const sinceMs = this.#host.context.clock.boottimeMs();
     this.#sendWithdrawal(givesUp ? giveUpOperation(withdrawal) : withdrawal, (found) => {
       if (Array.isArray(found)) this.#finish(this.#remainderOf({ reply: found, sinceMs }));
       else this.#cancelled(found === 0);
     });
+  }
+
+  #undone(outcome: UndoOutcome, sinceMs: Millis): void {
+    if (outcome === "undone") this.#answer(null);
+    else if (outcome === "unknown") this.#finish(RESEND_UNKNOWN);
+    else this.#finish(this.#remainderOf({ reply: outcome.kept, sinceMs }));
   }
 
   /**
@@ -534,7 +568,7 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
    * error. The element may then be lost, as it would be if this node crashed.
    */
   #putBack(reply: Reply, endsMs: Millis): void {
-    if (this.#pop === null || this.#state === SETTLED) return;
+    if (this.#pop === null || this.#undo !== null || this.#state === SETTLED) return;
     const { group } = this;
     const { context, table, cleanups } = this.#host;
     const { nowMs } = context.group(group).summary;
@@ -595,6 +629,11 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
 
   get #isNx(): boolean {
     return isNxRequest({ session: this.session.id });
+  }
+
+  /** True while only the reply to the undo of a named wait can decide the result. */
+  get #isUndoing(): boolean {
+    return this.#undo !== null && this.#state.kind === "cancelling";
   }
 
   get #isAnswered(): boolean {

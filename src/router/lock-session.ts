@@ -7,6 +7,8 @@ interface SessionRequest {
   abandon(): void;
   /** Called when the connection has closed but the client may still resume the session. */
   gone(): void;
+  /** Called for a named wait when its stream may continue on another node. */
+  leave(): void;
   /** Runs `task` once the client has the reply to any grant of `key` that this request has received by now. */
   afterGrantOf(key: string, task: () => void): void;
 }

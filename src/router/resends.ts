@@ -19,10 +19,14 @@ export function isResent(context: RequestContext | undefined): boolean {
 }
 
 /**
- * True if a lock request runs under its name. A wait, a ticket and a bound lock belong to the session on one node, which
- * ends them when its client leaves, so no other node may deliver them.
+ * True if a lock request runs under its name. A ticket, a bound lock and a wait without an attempt number belong to the
+ * session on one node, which ends them when its client leaves, so no other node may deliver them.
  */
-export function hasReceipt(operation: LockRequestOperation): boolean {
+export function hasReceipt(
+  context: RequestContext | undefined,
+  operation: LockRequestOperation,
+): boolean {
+  if (context?.name?.attempt !== undefined) return true;
   if (operation.kind === "element" || operation.waitMs > 0 || operation.bind) return false;
   return !(operation.kind === "lock-acquire" && operation.async);
 }

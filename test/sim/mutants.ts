@@ -469,7 +469,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "an element goes to a client whose node is lost",
     file: "machine/locks/pops/elements.ts",
-    find: "    if (!isReachable(keyspace, waiter)) continue;\n",
+    find: "    if (!isConnected(waiter) || keyspace.locks.isOver(waiter)) continue;\n",
     replace: "",
     flags: ELEMENTS,
     known: "mutant-13",

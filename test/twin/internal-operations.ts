@@ -9,7 +9,7 @@ export const INTERNAL_KINDS = [
   ...(["split-change", "split-seal", "split-found"] as const),
   "leader-preference" as const,
   "backup-done" as const,
-  "resent-read" as const,
+  ...(["resent-read", "wait-undo"] as const),
   ...(["state-scan", "raise-tokens"] as const),
   ...(["history-options", "history-configure", "history-confirm", "history-action"] as const),
   ...(["history-rewind", "history-late-start"] as const),

@@ -29,6 +29,7 @@ import {
   placementEntry,
   preferenceEntry,
   resentReadEntry,
+  waitUndoEntry,
   splitEntry,
   splitTlsEntry,
   historyEntry,
@@ -477,6 +478,13 @@ suite("wire/entry-codec", (test) => {
     assert.equal(encodeEntry(preferenceEntry), bytes);
   });
 
+  test("the undo of a named wait has its golden bytes", () => {
+    const bytes = golden("named-waits-v1/undo", () => encodeEntry(waitUndoEntry));
+
+    assert.equal(decodeEntry(bytes), waitUndoEntry);
+    assert.equal(encodeEntry(waitUndoEntry), bytes);
+  });
+
   test("a resent read has its golden bytes", () => {
     const bytes = golden("receipts-v1/resent-read", () => encodeEntry(resentReadEntry));
 
@@ -519,6 +527,7 @@ suite("wire/entry-codec", (test) => {
         abandonEntry,
         preferenceEntry,
         resentReadEntry,
+        waitUndoEntry,
       ),
       new Set(kinds),
     );

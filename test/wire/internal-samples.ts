@@ -254,6 +254,23 @@ export const abandonEntry: Entry = {
   ],
 };
 
+export const waitUndoEntry: Entry = {
+  ...internalEntry,
+  operations: [
+    {
+      ...{
+        kind: "wait-undo",
+        db: 1,
+        keys: ["a", "b"],
+        user: "default",
+        stream: "0123456789abcdef",
+      },
+      ...{ offset: 300, attempt: 2, node: 3, boot: 4, request: 5, owner: "me" },
+      ...{ pop: { before: ["lmpop", "1"], after: ["left"] }, graceMs: 2_000, isGivenUp: true },
+    },
+  ],
+};
+
 export const resentReadEntry: Entry = {
   ...internalEntry,
   operations: [

@@ -12,6 +12,7 @@ import { decodeStateRow, encodeStateRow } from "../../src/wire/state-codec.ts";
 import { increment, localEntry, mset, Rig, set } from "../machine/machine-fixture.ts";
 import { Group } from "../machine/moves/move-rig.ts";
 import { abandon, applyNamed, nameOf, resent, streamId } from "../machine/named.ts";
+import { NamedWait } from "../machine/named-wait.ts";
 import { golden } from "../support/golden.ts";
 import { suite } from "../support/suite.ts";
 
@@ -78,6 +79,24 @@ suite("wire/receipt formats", (test) => {
 
     assert.equal(decodeStateRow(bytes), row);
     assert.equal([...encodeStateRow(row)], [...bytes]);
+  });
+
+  test("the name, row and packet of a named wait match their golden bytes", () => {
+    const [rig, wait] = [new Group(0, { level: FEATURES.namedWaits }), NamedWait.pop("a", ["k"])];
+    for (const attempt of [1, 2]) wait.send(rig, attempt);
+    const row = rig.machine.checkpoints.take().changed.find(({ kind }) => kind === "wait-receipt");
+    assert.ok(row);
+    rig.leave(new Group(1));
+    const named = { ...entry, names: names.map((name, attempt) => name && { ...name, attempt }) };
+    const written = {
+      entry: encodeEntry(named),
+      row: encodeStateRow(row),
+      packet: Buffer.from(rig.machine.inspect.document("packet"), "latin1"),
+    };
+
+    assert.equal([decodeEntry(written.entry), decodeStateRow(written.row)], [named, row]);
+    for (const [name, bytes] of Object.entries(written))
+      assert.equal([...bytes], [...golden(`named-waits-v1/${name}`, () => bytes)]);
   });
 
   test("a packet with receipts and horizons matches its golden bytes", () => {

@@ -320,6 +320,18 @@ const fields: {
   },
   "abandon-read": { subject: fc.constantFrom("counters", "packet") },
   "counter-mark": { counters, wallMs: row, silent: fc.array(row, { maxLength: 3 }) },
+  "wait-undo": {
+    ...{
+      db: keyFields.db,
+      keys: fc.array(text),
+      user: text,
+      stream: text,
+      offset: row,
+      attempt: row,
+    },
+    ...{ ...startFields, request: row, owner: text, graceMs: time, isGivenUp: fc.boolean() },
+    pop: fc.option(recordOf({ before: fc.array(text), after: fc.array(text) })),
+  },
   "resent-read": {
     ...{ user: text, stream: text, offset: row, stamp: time },
     operation: recordOf({ kind: tag("get"), ...keyFields }),
@@ -545,6 +557,17 @@ const rowFields: {
     ...{ row, user: text, stream: text, offset: row, stamp: time, kinds: text, marks: text },
     ranMs: time,
     replies: reply.map((one) => [{ sequence: 0, reply: one }]),
+  },
+  "wait-receipt": {
+    ...{ row, user: text, stream: text, offset: row, stamp: time, kinds: text, marks: text },
+    ranMs: time,
+    replies: reply.map((one) => [{ sequence: 0, reply: one }]),
+    wait: recordOf({
+      state: fc.constantFrom("queued", "decided", "undone"),
+      ...{ slot: row, session: text, attempt: row, deadlineMs: time, endsMs: time },
+      origin: recordOf({ ...startFields, request: row }),
+      claimant: recordOf({ ...startFields, request: row }),
+    }),
   },
   "lost-session": { row, session: text, deadlineMs: time },
   sequence: {

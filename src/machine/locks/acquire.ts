@@ -46,6 +46,7 @@ import { acquireAllOperation, acquireOperation, askerIn } from "./lock-operation
 import type { Lock, Terms, Waiter } from "./lock-records.ts";
 import { locksOf } from "./lock-facts.ts";
 import { keepAlive } from "./sessions.ts";
+import { isConnected } from "./stream-session.ts";
 import { endWaitUngranted, isUpgrade } from "./end-wait-ungranted.ts";
 import { nextInLine } from "./next-in-line.ts";
 import { isNxRequest } from "./polling/nx-request.ts";
@@ -393,8 +394,7 @@ function canSharePosition(
   // A clearly shorter wait replaces the longer one. A retry on a new connection asks for about the remaining time.
   const endsMs = operation.waitMs > 0 ? nowMs + operation.waitMs : Infinity;
   if (endsMs + LOCK_TOGETHER_MARGIN_MS < old.deadlineMs) return false;
-  const session = old.belongsTo;
-  if (session === null || session.deadlineMs !== 0 || !session.isAt(old)) return false;
+  if (!isConnected(old)) return false;
   return (
     old.session !== operation.session || old.node !== operation.node || old.boot !== operation.boot
   );

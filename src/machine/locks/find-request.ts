@@ -8,6 +8,7 @@ import { PEER_BODY_SPLIT_BYTES } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { Operation, OperationOf } from "../operation.ts";
+import { idOfCopy, requestOf } from "../receipts/wait-record.ts";
 import { replyBytes } from "../reply-content.ts";
 import type { Grant } from "./grant.ts";
 import { grantOf, grantReply, grantsReply } from "./grant.ts";
@@ -72,7 +73,7 @@ export function lookUp(
     const isElsewhere = hasMoved && slot !== null && !slots.has(slot);
     // Search before reporting a move, because the stored reply of a pop stays in the group that produced it.
     const state =
-      stateOf(keyspace, { session, node, boot, request }) ?? (isElsewhere ? HAS_MOVED : null);
+      stateOfCopy(keyspace, { session, node, boot, request }) ?? (isElsewhere ? HAS_MOVED : null);
     states.push(state);
     bytes += replyBytes(state, PEER_BODY_SPLIT_BYTES);
     if (bytes >= PEER_BODY_SPLIT_BYTES) break;
@@ -84,6 +85,18 @@ export function lookUp(
 export function grantOfRequest(keyspace: Keyspace, requestId: RequestId): Reply {
   const state = stateOf(keyspace, requestId);
   return Array.isArray(state) ? (state[0] as Reply) : null;
+}
+
+/** The lock tables know a named wait under the numbers of its origin, but only its claimant may see it [S9]. */
+function stateOfCopy(keyspace: Keyspace, requestId: RequestId): Reply {
+  const receipt = keyspace.receipts.ofCopy(requestId);
+  if (receipt === undefined) return stateOf(keyspace, requestId);
+  const { wait, reply, kinds } = receipt;
+  if (idOfCopy(wait.claimant) !== idOfCopy(requestId)) return null;
+  // A stored grant may have ended since.
+  const isGrant = Array.isArray(reply) && !kinds.endsWith("element-pop");
+  const isFinal = wait.state !== "queued" && reply !== undefined && !isGrant;
+  return isFinal ? [reply, 0, wait.endsMs, 1] : stateOf(keyspace, requestOf(wait));
 }
 
 function stateOf(keyspace: Keyspace, requestId: RequestId): Reply {

@@ -6,6 +6,7 @@ import type { Outbox } from "../history/outbox.ts";
 import type { Database } from "../keyspace/database.ts";
 import type { Item } from "../keyspace/item.ts";
 import type { UndoRecord } from "../keyspace/undo-journal.ts";
+import type { ReceiptTable } from "../receipts/receipt-table.ts";
 
 /** The reason why a hold ended. It is also the kind of the resulting event. */
 export type Ending = "released" | "expired" | "broken" | "lost";
@@ -20,6 +21,7 @@ export interface KeyspacePort {
   readonly lockVersion: number;
   readonly events: EventRecorder;
   readonly history: Outbox;
+  readonly receipts: Pick<ReceiptTable, "waitEnded">;
   readonly reading: boolean;
   /** The memory limit of the group for this entry. */
   readonly limits: { readonly entryBytesMax: number };

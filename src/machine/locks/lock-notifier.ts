@@ -12,6 +12,7 @@ import type { Outbox } from "../history/outbox.ts";
 import type { Item } from "../keyspace/item.ts";
 import { NO_TOKEN_EPOCH } from "../keyspace/item.ts";
 import type { SetOperation } from "../operation.ts";
+import type { Copy } from "../receipts/wait-record.ts";
 import type { CollectionHold, CollectionHolds } from "./libraries/collection-hold.ts";
 import { holdsInOrder } from "./libraries/collection-hold.ts";
 import { formatToken } from "./format-token.ts";
@@ -21,6 +22,7 @@ import type { Acquisition, Asker, LockMode } from "./lock-operation.ts";
 import type { Holder, Lock, Waiter } from "./lock-records.ts";
 import { ElementQueue } from "./lock-records.ts";
 import type { SequenceTable } from "./sequence-table.ts";
+import { isStreamSession } from "./stream-session.ts";
 
 type Client = Omit<Asker, "request">;
 
@@ -291,6 +293,9 @@ export class LockNotifier {
   waitEnded(waiter: Waiter, reply: Reply, endsMs: Millis = 0): void {
     if (!(waiter.lock instanceof ElementQueue))
       countDuration(this.waitTimes, this.#waitedMs(waiter));
+    const copy = isStreamSession(waiter.session)
+      ? this.#storeResult(waiter, reply, endsMs)
+      : waiter;
     this.#events.position += 1;
     const { list, group, index, position } = this.#events;
     // Listed field by field, because a spread is slow and this runs on every replica for every hand-off.
@@ -300,13 +305,25 @@ export class LockNotifier {
       index,
       position,
       session: waiter.session,
-      node: waiter.node,
-      boot: waiter.boot,
-      request: waiter.request,
+      node: copy.node,
+      boot: copy.boot,
+      request: copy.request,
       ticket: waiter.async ? waiter.ticket : 0,
       reply,
       elsewhere: waiter.belongsTo?.isElsewhere(waiter) === true,
       endsMs,
+    });
+  }
+
+  /** A named wait that ends with its session has no result, so a copy that arrives later waits again. */
+  #storeResult(waiter: Waiter, reply: Reply, endsMs: Millis): Copy {
+    const { receipts, nowMs } = this.#host;
+    const isAbandoned = reply === null && (waiter.belongsTo?.deadlineMs || Infinity) <= nowMs;
+    return receipts.waitEnded(waiter, {
+      state: isAbandoned ? "undone" : "decided",
+      reply,
+      endsMs,
+      nowMs,
     });
   }
 

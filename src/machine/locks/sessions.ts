@@ -171,13 +171,13 @@ function bindToLongest({ locks }: Keyspace, session: Session): void {
 /** Cancels the session's waiters and releases its bound holds, in order of row id. */
 export function endSession(keyspace: Keyspace, session: Session): void {
   const { locks } = keyspace;
-  // Remove the session from the deadline heap, even if it has no holders or waiters.
-  locks.sessions.setEnd(session, 0);
   const waiters = [];
   for (let waiter = session.waiters; waiter !== null; waiter = waiter.next) waiters.push(waiter);
   for (const waiter of waiters.sort((a, b) => a.row - b.row)) {
     endWaitUngranted(keyspace, waiter, null, "cancelled");
   }
+  // Remove the session from the deadline heap, even if it has no holders or waiters.
+  locks.sessions.setEnd(session, 0);
   const holders = [];
   for (let holder = session.holders; holder !== null; holder = holder.next) holders.push(holder);
   // Record the loss only if there are several groups, because another group may keep the session alive.

@@ -7,6 +7,7 @@ import type { EncodedSlots } from "../../base/key-slots.ts";
 import type { HistorySettings } from "../history/settings.ts";
 import type { StoredHorizons } from "../receipts/horizons.ts";
 import type { KeyMarks } from "../receipts/key-marks.ts";
+import type { WaitRecord } from "../receipts/wait-record.ts";
 import type { MovedFreeze } from "../restore/restore-state.ts";
 import type { RowFields, RowFormat } from "../row-fields.ts";
 import type { StateRow } from "../state.ts";
@@ -21,6 +22,7 @@ export type PacketRow = Exclude<
       | "tenant-script"
       | "reply-window"
       | "receipt"
+      | "wait-receipt"
       | "element-answer"
       | "document"
       | "history"
@@ -28,7 +30,7 @@ export type PacketRow = Exclude<
   }
 >;
 
-/** The last field is the reply as JSON, and is absent if the reply was too large to store. */
+/** The reply is JSON. It is absent or null if it was too large to store. */
 export type MovedReceipt = readonly [
   user: string,
   stream: string,
@@ -37,7 +39,8 @@ export type MovedReceipt = readonly [
   kinds: string,
   marks: KeyMarks,
   ranMs: Millis,
-  reply?: string,
+  reply?: string | null,
+  wait?: WaitRecord,
 ];
 
 export interface MovedReceipts {

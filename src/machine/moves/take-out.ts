@@ -17,6 +17,7 @@ import type {
 } from "../locks/lock-records.ts";
 import { toRecordRow } from "../locks/lock-rows.ts";
 import { ticketId } from "../locks/tickets/ticket-id.ts";
+import { movedReceiptBytes } from "../receipts/moved-receipts.ts";
 import type { PacketRow } from "./packet.ts";
 import { encodePacketRows } from "./packet.ts";
 import type { Contents } from "./slot-contents.ts";
@@ -105,6 +106,8 @@ class PacketBuilder {
     for (let at = 0; at < records.length; at += 1) {
       const row = this.#rowOf(records[at] as MovedRecord);
       pending.push(row);
+      if (row.kind === "waiter" || row.kind === "element-waiter")
+        bytes += movedReceiptBytes(this.#keyspace, row);
       // Other rows can be very large, so the size is checked after each of them.
       const isSmall = row.kind === "string" && row.key.length + row.value.length <= SMALL_ROW_BYTES;
       const mayWait = isSmall && pending.length < ROWS_ENCODED_TOGETHER;

@@ -47,6 +47,7 @@ import * as restore from "./restore.ts";
 import * as scripts from "./scripts.ts";
 import * as split from "./split.ts";
 import * as strings from "./strings.ts";
+import * as waits from "./waits.ts";
 
 /** Added to the estimated size of each operation, for its code and its small fields. */
 const OPERATION_OVERHEAD_BYTES = 32;
@@ -164,6 +165,7 @@ const TABLE = {
   ...replicaChecks,
   ...abandon,
   ...restore,
+  ...waits,
   TRANSACTION,
   GUARD,
   RESENT_READ,

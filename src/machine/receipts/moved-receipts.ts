@@ -1,8 +1,10 @@
 /**
  * Carries receipts and horizons with the slots that move to another group [S1].
  *
- * Receipts are copied, because a command may also have keys in slots that stay. The source's copy expires as usual. A
- * packet is JSON that every later release must be able to read.
+ * Receipts are copied, because a command may also have keys in slots that stay. The source's copy expires as usual. The
+ * record of a named wait can change, so it is never in two groups: it follows its first key [S9].
+ *
+ * A packet is JSON that every later release must be able to read.
  */
 import type { Millis } from "../../base/ids.ts";
 import type { KeySlots } from "../../base/key-slots.ts";
@@ -11,27 +13,36 @@ import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { MovedReceipt, MovedReceipts } from "../moves/packet.ts";
 import { decodeError } from "../result-encoding.ts";
 import { someSlot } from "./key-marks.ts";
-import type { Receipt } from "./receipt.ts";
+import type { ReceiptContents } from "./receipt.ts";
+import { hasWaiter } from "./receipt.ts";
 import { firstAfter } from "./receipt-table.ts";
+import type { Copy } from "./wait-record.ts";
 
 /**
  * Returns the newest receipts of `slots` that fit in `bytesMax`, with horizons that cover all others. Returns undefined
- * if there is nothing to move.
+ * if there is nothing to move. The receipts of waiters always move, see {@link movedReceiptBytes}.
  */
 export function exportReceipts(
   { receipts: table }: Keyspace,
   slots: KeySlots,
   bytesMax: number,
 ): MovedReceipts | undefined {
-  const found: Receipt[] = [];
+  const all: ReceiptContents[] = [];
   const isMoving = (slot: number): boolean => slots.has(slot);
   table.all.visitAfter(0, (receipt) => {
-    if (receipt.marks === "" || someSlot(receipt.marks, isMoving)) found.push(receipt);
+    if (receipt.marks === "" || someSlot(receipt.marks, isMoving)) all.push(receipt);
     return true;
   });
-  if (found.length === 0 && table.horizons.isEmpty) return undefined;
-  const receipts: MovedReceipt[] = [];
-  let bytes = 0;
+  if (all.length === 0 && table.horizons.isEmpty) return undefined;
+  for (const [at, receipt] of all.entries()) {
+    if (receipt.wait === undefined) continue;
+    const withoutWait = { ...receipt, reply: undefined, wait: undefined };
+    if (isMoving(receipt.wait.slot)) table.put(withoutWait);
+    else all[at] = withoutWait;
+  }
+  const found = all.filter((receipt) => !hasWaiter(receipt));
+  const receipts = all.filter(hasWaiter).map(toMoved);
+  let bytes = receipts.reduce((sum, moved) => sum + JSON.stringify(moved).length + 1, 0);
   for (let newest = found.at(-1); newest !== undefined; newest = found.at(-1)) {
     const moved = toMoved(newest);
     bytes += JSON.stringify(moved).length + 1;
@@ -45,34 +56,39 @@ export function exportReceipts(
   return { horizons: { ...horizons, users: [...users] }, receipts: receipts.reverse() };
 }
 
+/** Returns the room that a packet needs for the receipt of a waiter. */
+export function movedReceiptBytes({ receipts }: Keyspace, waiter: Copy): number {
+  const receipt = receipts.ofCopy(waiter);
+  return receipt === undefined ? 0 : JSON.stringify(toMoved(receipt)).length + 1;
+}
+
 /** `shiftMs` converts the source's group time to that of this group. */
 export function importReceipts(keyspace: Keyspace, moved: MovedReceipts, shiftMs: Millis): void {
   const { receipts: table, limits } = keyspace;
   table.horizons.merge(moved.horizons);
-  for (const [user, stream, offset, stamp, kinds, marks, ranMs, text] of moved.receipts) {
-    const known = table.ofStream({ user, stream, offset, stamp });
+  for (const [user, stream, offset, stamp, kinds, marks, ranMs, text, wait] of moved.receipts) {
+    const reply = typeof text === "string" ? decodeReply(text) : undefined;
+    const receipt = { user, stream, offset, stamp, kinds, marks, ranMs: ranMs + shiftMs, reply };
+    if (wait !== undefined) {
+      const endsMs = wait.endsMs === 0 ? 0 : Math.max(1, wait.endsMs + shiftMs);
+      table.put({ ...receipt, wait: { ...wait, deadlineMs: wait.deadlineMs + shiftMs, endsMs } });
+      continue;
+    }
+    const known = table.ofStream(receipt);
     const parts = known.slice(firstAfter(known, offset - 1), firstAfter(known, offset));
     // The slots may have been here before.
     if (parts.some((part) => part.marks === marks)) continue;
-    const reply = text === undefined ? undefined : decodeReply(text);
-    table.add({ user, stream, offset, stamp, kinds, marks, ranMs: ranMs + shiftMs, reply });
+    table.add(receipt);
   }
   table.limit(limits.entryBytesMax);
 }
 
-function toMoved({
-  user,
-  stream,
-  offset,
-  stamp,
-  kinds,
-  marks,
-  ranMs,
-  reply,
-}: Receipt): MovedReceipt {
-  return reply === undefined
-    ? [user, stream, offset, stamp, kinds, marks, ranMs]
-    : [user, stream, offset, stamp, kinds, marks, ranMs, encodeReply(reply)];
+function toMoved(receipt: ReceiptContents): MovedReceipt {
+  const { user, stream, offset, stamp, kinds, marks, ranMs, reply, wait } = receipt;
+  const head = [user, stream, offset, stamp, kinds, marks, ranMs] as const;
+  const text = reply === undefined ? null : encodeReply(reply);
+  if (wait !== undefined) return [...head, text, wait];
+  return text === null ? head : [...head, text];
 }
 
 /** JSON has no big integers, infinities or negative zero, so these numbers become strings. */

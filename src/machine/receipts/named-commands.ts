@@ -21,6 +21,8 @@ import {
   slotsOfMarks,
   someSlot,
 } from "./key-marks.ts";
+import type { WaitCopy } from "./named-waits.ts";
+import { asWait, resumeWait, startWait } from "./named-waits.ts";
 import type { CommandId, Receipt } from "./receipt.ts";
 import { storableReply } from "./receipt.ts";
 import { firstAfter } from "./receipt-table.ts";
@@ -69,11 +71,16 @@ function writeOnce(keyspace: Keyspace, operation: Operation, name: CommandName, 
   if (!isOwner(ownership, operation)) return errors.MOVED;
   const marks = marksOf(operation);
   const known = receipts.ofStream(name);
+  const wait =
+    name.attempt === undefined ? null : waitCopyOf(operation, name, { known, marks, host });
+  // A wait can last longer than the horizon.
+  if (wait !== null && receipts.find(name) !== undefined) return resumeWait(keyspace, wait);
   const earlier = replyOfCopy(keyspace, known, { operation, offset: name.offset, marks });
   if (earlier !== undefined) return earlier;
   // These rejections are not stored, so they say nothing about another copy [S3].
   if (receipts.horizons.covers(name, marks)) return errors.STAMP_TOO_OLD;
   if (name.stamp > receipts.stampMs + RECEIPT_STAMP_AHEAD_MS_MAX) return errors.STAMP_IN_FUTURE;
+  if (wait !== null) return startWait(keyspace, wait);
   const rejection = marks === "" ? checkWithoutKeys(keyspace, operation, name) : null;
   if (rejection !== null) return rejection;
   const reply = isOvertaken(known, name, marks) ? errors.OVERTAKEN : host.execute(operation);
@@ -110,6 +117,26 @@ function replyOfCopy(
   const slots = slotsOfMarks(marks);
   const overlaps = parts.some((part) => someSlot(part.marks, (slot) => slots.has(slot)));
   return overlaps ? errors.RESEND_UNKNOWN : undefined;
+}
+
+function waitCopyOf(
+  sent: Operation,
+  name: CommandName,
+  { known, marks, host }: Pick<WaitCopy, "marks" | "host"> & { readonly known: readonly Receipt[] },
+): WaitCopy | null {
+  const wait = asWait(sent);
+  if (wait === null) return null;
+  const { operation, asker } = wait;
+  const { attempt = 0 } = name;
+  return {
+    operation,
+    asker,
+    name,
+    attempt,
+    marks,
+    host,
+    isOvertaken: isOvertaken(known, name, marks),
+  };
 }
 
 function marksOf(operation: Operation): KeyMarks {

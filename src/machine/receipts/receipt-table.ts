@@ -10,6 +10,7 @@ import {
   RECEIPTS_BYTES_MAX,
   RECEIPTS_MEMORY_SHARE,
 } from "../../base/limits.ts";
+import type { Reply } from "../../base/reply.ts";
 import type { Documents } from "../documents.ts";
 import type { Entry } from "../entry.ts";
 import { RowList } from "../keyspace/row-list.ts";
@@ -17,8 +18,17 @@ import type { RowLedger } from "../row-ledger.ts";
 import { NOT_STORED } from "../row-ledger.ts";
 import { Horizons } from "./horizons.ts";
 import { MARK_BYTES } from "./key-marks.ts";
-import type { CommandId, Receipt, ReceiptContents, ReceiptRow } from "./receipt.ts";
-import { markOfReceipt, receiptBytes, toReceiptRow } from "./receipt.ts";
+import type { CommandId, Receipt, ReceiptContents, ReceiptRow, WaitReceipt } from "./receipt.ts";
+import {
+  hasWaiter,
+  isWaitReceipt,
+  markOfReceipt,
+  receiptBytes,
+  storableWaitReply,
+  toReceiptRow,
+} from "./receipt.ts";
+import type { Copy, WaitRecord } from "./wait-record.ts";
+import { idOfCopy } from "./wait-record.ts";
 
 /** A full table is reduced to this part of its limit, so that one pass over it makes room for many receipts. */
 const KEPT_WHEN_FULL = 7 / 8;
@@ -40,6 +50,8 @@ export class ReceiptTable {
   readonly #rows: RowLedger;
   readonly #keptMs: Millis;
   readonly #users = new Map<string, UserReceipts>();
+  /** The receipts of named waits, by the ID of their origin and by that of their claimant. */
+  readonly #byCopy = new Map<string, WaitReceipt>();
   #bytes = 0;
   /** The next checkpoint writes the receipts with a higher row ID. */
   #cleanThrough = 0;
@@ -66,7 +78,7 @@ export class ReceiptTable {
   }
 
   /** Returns the receipts of a stream, in ascending order of offset. */
-  ofStream({ user, stream }: CommandId): readonly Receipt[] {
+  ofStream({ user, stream }: Omit<CommandId, "stamp">): readonly Receipt[] {
     return this.#users.get(user)?.streams.get(stream) ?? NONE;
   }
 
@@ -74,6 +86,41 @@ export class ReceiptTable {
   add(contents: ReceiptContents): void {
     this.#insert(this.#rows.take(), contents);
     this.#dirtySize += 1;
+  }
+
+  /** Returns the receipt of a command that has only one part. */
+  find(id: Omit<CommandId, "stamp">): Receipt | undefined {
+    const receipts = this.ofStream(id);
+    const receipt = receipts[firstAfter(receipts, id.offset - 1)];
+    return receipt?.offset === id.offset ? receipt : undefined;
+  }
+
+  /** Returns the receipt of the named wait whose origin or claimant is `copy`. */
+  ofCopy(copy: Copy): WaitReceipt | undefined {
+    return this.#byCopy.size === 0 ? undefined : this.#byCopy.get(idOfCopy(copy));
+  }
+
+  /** Like {@link add}, but replaces the receipts that have the same name. */
+  put(contents: ReceiptContents): void {
+    for (let old = this.find(contents); old !== undefined; old = this.find(contents)) {
+      const owner = this.#users.get(old.user) as UserReceipts;
+      owner.streams.get(old.stream)?.splice(firstAfter(this.ofStream(old), old.offset - 1), 1);
+      this.#remove(owner, old);
+      if (this.ofStream(old).length === 0) this.#removeStream(owner, old);
+    }
+    this.add(contents);
+  }
+
+  /** Stores the result of a waiter, if it has a name. Returns the copy whose node must be notified. */
+  waitEnded(
+    waiter: Copy,
+    end: Pick<WaitRecord, "state" | "endsMs"> & { readonly reply: Reply; readonly nowMs: Millis },
+  ): Copy {
+    const receipt = this.ofCopy(waiter);
+    if (receipt === undefined) return waiter;
+    const wait = { ...receipt.wait, state: end.state, endsMs: end.endsMs };
+    this.put({ ...receipt, ranMs: end.nowMs, reply: storableWaitReply(end.reply), wait });
+    return wait.claimant;
   }
 
   /** Drops the earlier receipts that a command releases. */
@@ -103,7 +150,9 @@ export class ReceiptTable {
       (receipt) =>
         clock.nowMs - receipt.ranMs > this.#keptMs && due.push(receipt) < EXPIRED_PER_ENTRY_MAX,
     );
-    if (due.length > 0) this.#forget(due);
+    if (due.length === 0) return;
+    this.#forget(due.filter((receipt) => !hasWaiter(receipt)));
+    for (const receipt of due.filter(hasWaiter)) this.put({ ...receipt, ranMs: clock.nowMs });
   }
 
   /** Drops the oldest receipts of the users that have the most, so that no user can displace a smaller one's [S6]. */
@@ -115,7 +164,7 @@ export class ReceiptTable {
     const dropped: Receipt[] = [];
     this.all.visitAfter(0, (receipt) => {
       const bytes = excess.get(receipt.user) ?? 0;
-      if (bytes <= 0) return true;
+      if (bytes <= 0 || hasWaiter(receipt)) return true;
       excess.set(receipt.user, bytes - receipt.bytes);
       dropped.push(receipt);
       return true;
@@ -157,7 +206,7 @@ export class ReceiptTable {
   }
 
   #insert(row: number, contents: ReceiptContents): Receipt {
-    const { user, stream, offset, stamp, kinds, marks, ranMs, reply } = contents;
+    const { user, stream, offset, stamp, kinds, marks, ranMs, reply, wait } = contents;
     const bytes = receiptBytes(contents);
     const isStored = false;
     const receipt = {
@@ -170,6 +219,7 @@ export class ReceiptTable {
       marks,
       ranMs,
       reply,
+      wait,
       bytes,
       isStored,
     };
@@ -180,6 +230,10 @@ export class ReceiptTable {
     else if ((receipts[receipts.length - 1] as Receipt).offset <= offset) receipts.push(receipt);
     else receipts.splice(firstAfter(receipts, offset), 0, receipt);
     this.all.append(receipt);
+    if (isWaitReceipt(receipt)) {
+      this.#byCopy.set(idOfCopy(receipt.wait.origin), receipt);
+      this.#byCopy.set(idOfCopy(receipt.wait.claimant), receipt);
+    }
     if (stamp > this.#highestStampMs) this.#highestStampMs = stamp;
     owner.bytes += bytes;
     this.#bytes += bytes;
@@ -206,6 +260,10 @@ export class ReceiptTable {
   /** The caller must remove the receipt from its stream. */
   #remove(owner: UserReceipts, receipt: Receipt): void {
     this.all.remove(receipt);
+    if (receipt.wait !== undefined) {
+      this.#byCopy.delete(idOfCopy(receipt.wait.origin));
+      this.#byCopy.delete(idOfCopy(receipt.wait.claimant));
+    }
     owner.bytes -= receipt.bytes;
     this.#bytes -= receipt.bytes;
     if (receipt.row > this.#cleanThrough) this.#dirtySize -= 1;

@@ -1,7 +1,11 @@
 /** A receipt: the stored reply to one named write, and its checkpoint row. */
 import type { CommandName } from "../../base/command-name.ts";
 import type { Millis } from "../../base/ids.ts";
-import { RECEIPT_OVERHEAD_BYTES, RECEIPT_REPLY_BYTES_MAX } from "../../base/limits.ts";
+import {
+  RECEIPT_OVERHEAD_BYTES,
+  RECEIPT_REPLY_BYTES_MAX,
+  RECEIPT_WAIT_REPLY_BYTES_MAX,
+} from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
 import { isError } from "../../base/reply.ts";
 import type { Digest } from "../digest.ts";
@@ -10,6 +14,8 @@ import { digestReply, replyBytes } from "../reply-content.ts";
 import { COPY, rowFormat } from "../row-fields.ts";
 import { markOf } from "../row-ledger.ts";
 import type { KeyMarks } from "./key-marks.ts";
+import type { WaitRecord } from "./wait-record.ts";
+import { idOfCopy, WAIT_FIELDS } from "./wait-record.ts";
 
 /** The part of a name that all copies of a command have in common. */
 export type CommandId = Pick<CommandName, "user" | "stream" | "offset" | "stamp">;
@@ -22,6 +28,21 @@ export interface ReceiptContents extends CommandId {
   readonly ranMs: Millis;
   /** Undefined if the reply was too large to store. */
   readonly reply: Reply | undefined;
+  /** Only for a named wait. */
+  readonly wait?: WaitRecord | undefined;
+}
+
+export interface WaitReceipt extends ReceiptContents {
+  readonly wait: WaitRecord;
+}
+
+export function isWaitReceipt(receipt: ReceiptContents | undefined): receipt is WaitReceipt {
+  return receipt?.wait !== undefined;
+}
+
+/** The receipt of a queued request lives as long as its waiter, whose limits cover it. */
+export function hasWaiter({ wait }: ReceiptContents): boolean {
+  return wait?.state === "queued";
 }
 
 export interface Receipt extends ReceiptContents {
@@ -57,12 +78,23 @@ export const RECEIPT_ROW = rowFormat(
   }),
 );
 
-export type ReceiptRow = ReturnType<typeof RECEIPT_ROW>;
+export const WAIT_RECEIPT_ROW = rowFormat(
+  (fields, from: Omit<ReturnType<typeof RECEIPT_ROW>, "kind"> & { readonly wait: WaitRecord }) => ({
+    ...RECEIPT_ROW(fields, from),
+    kind: "wait-receipt" as const,
+    wait: fields.part(WAIT_FIELDS, from.wait),
+  }),
+);
+
+export type ReceiptRow = ReturnType<typeof RECEIPT_ROW | typeof WAIT_RECEIPT_ROW>;
 
 export function toReceiptRow(receipt: Receipt): ReceiptRow {
-  const { row, user, stream, offset, stamp, kinds, marks, ranMs, reply } = receipt;
+  const { row, user, stream, offset, stamp, kinds, marks, ranMs, reply, wait } = receipt;
   const replies = [{ sequence: 0, reply }];
-  return RECEIPT_ROW(COPY, { row, user, stream, offset, stamp, kinds, marks, ranMs, replies });
+  const fields = { row, user, stream, offset, stamp, kinds, marks, ranMs, replies };
+  return wait === undefined
+    ? RECEIPT_ROW(COPY, fields)
+    : WAIT_RECEIPT_ROW(COPY, { ...fields, wait });
 }
 
 /** Returns the reply, or undefined if it is too large for a receipt. */
@@ -70,10 +102,18 @@ export function storableReply(reply: Reply): Reply | undefined {
   return replyBytes(reply, RECEIPT_REPLY_BYTES_MAX) <= RECEIPT_REPLY_BYTES_MAX ? reply : undefined;
 }
 
-export function receiptBytes({ user, kinds, marks, reply = null }: ReceiptContents): number {
-  const bytes = replyBytes(reply, RECEIPT_REPLY_BYTES_MAX);
+export function storableWaitReply(reply: Reply): Reply | undefined {
+  const bytesMax = RECEIPT_WAIT_REPLY_BYTES_MAX;
+  return replyBytes(reply, bytesMax) <= bytesMax ? reply : undefined;
+}
+
+export function receiptBytes(contents: ReceiptContents): number {
+  if (hasWaiter(contents)) return 0;
+  const { user, kinds, marks, reply = null, wait } = contents;
+  const overhead = (wait === undefined ? 1 : 2) * RECEIPT_OVERHEAD_BYTES;
+  const bytes = replyBytes(reply, RECEIPT_WAIT_REPLY_BYTES_MAX);
   const charged = isError(reply) ? Math.ceil(bytes / ERROR_BYTES) * ERROR_BYTES : bytes;
-  return RECEIPT_OVERHEAD_BYTES + user.length + kinds.length + marks.length + charged;
+  return overhead + user.length + kinds.length + marks.length + charged;
 }
 
 /** See `row-ledger.ts`. A receipt never changes, so its row has only one version. */
@@ -89,4 +129,8 @@ export function digestReceipt(digest: Digest, receipt: Receipt): void {
   if (reply === undefined) digest.addString("too large");
   else if (isError(reply)) digest.addString("error");
   else digestReply(digest, reply);
+  if (receipt.wait === undefined) return;
+  const { state, slot, session, origin, claimant, attempt, deadlineMs, endsMs } = receipt.wait;
+  for (const number of [slot, attempt, deadlineMs, endsMs]) digest.addNumber(number);
+  for (const text of [state, session, idOfCopy(origin), idOfCopy(claimant)]) digest.addString(text);
 }

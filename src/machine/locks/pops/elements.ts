@@ -17,8 +17,9 @@ import { QUEUED } from "../../results.ts";
 import type { MachineCommands } from "../../script/port.ts";
 import { removeWaiter } from "../end-wait-ungranted.ts";
 import type { Asker } from "../lock-operation.ts";
-import type { Lock, Waiter } from "../lock-records.ts";
+import type { Lock } from "../lock-records.ts";
 import { keepAlive } from "../sessions.ts";
+import { isConnected } from "../stream-session.ts";
 import type { PopCommand } from "./pop-command.ts";
 
 /** A parsed blocking pop. The router adds the client's identity to make it an operation. */
@@ -194,7 +195,7 @@ function serveFirstWaiter(keyspace: Keyspace, queue: Lock, commands: MachineComm
   if (item === null || content === null) return false;
   const endsMs = item.deadlineMs;
   for (const waiter of queue.queue ?? []) {
-    if (!isReachable(keyspace, waiter)) continue;
+    if (!isConnected(waiter) || keyspace.locks.isOver(waiter)) continue;
     const pop = JSON.parse(waiter.data) as PopCommand;
     if (pop.type !== content.type) continue;
     const reply = runPop(keyspace, queue, pop, commands);
@@ -204,13 +205,4 @@ function serveFirstWaiter(keyspace: Keyspace, queue: Lock, commands: MachineComm
     return true;
   }
   return false;
-}
-
-/**
- * True if the reply can reach the waiter's client, as far as the group knows. A client that has resumed its session on
- * another node cannot receive the reply to its old request.
- */
-function isReachable({ locks }: Keyspace, waiter: Waiter): boolean {
-  const session = waiter.belongsTo;
-  return session?.deadlineMs === 0 && session.isAt(waiter) && !locks.isOver(waiter);
 }

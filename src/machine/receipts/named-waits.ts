@@ -1,0 +1,261 @@
+/**
+ * Runs, hands over and undoes the lock requests and blocking pops of an agent's stream.
+ *
+ *     queued ── grant, element, timeout ──▶ decided
+ *        └── undo, end of session ──▶ undone ◀──┘ undo
+ *                                        └── a later copy runs again
+ *
+ * [S9] A step has an effect only if no later attempt has reached the record.
+ */
+import type { CommandName } from "../../base/command-name.ts";
+import { keySlot } from "../../base/key-slots.ts";
+import type { Reply } from "../../base/reply.ts";
+import { isError } from "../../base/reply.ts";
+import * as errors from "../error-replies.ts";
+import type { Keyspace } from "../keyspace/keyspace.ts";
+import { findGrant, leastRemaining } from "../locks/grant.ts";
+import type { Asker } from "../locks/lock-operation.ts";
+import type { NodeBoot } from "../locks/lock-records.ts";
+import { putBack, putBackOperation } from "../locks/pops/elements.ts";
+import { giveUp, withdraw } from "../locks/release.ts";
+import { detachSession, keepAlive } from "../locks/sessions.ts";
+import type { Operation, OperationOf } from "../operation.ts";
+import { isQueued, QUEUED } from "../results.ts";
+import type { MachineCommands } from "../script/port.ts";
+import { afterDelay } from "./delayed-reply.ts";
+import type { KeyMarks } from "./key-marks.ts";
+import type { WaitReceipt } from "./receipt.ts";
+import { isWaitReceipt, storableWaitReply } from "./receipt.ts";
+import type { Copy, WaitRecord } from "./wait-record.ts";
+import { requestOf } from "./wait-record.ts";
+
+type WaitOperation = OperationOf<"lock-acquire" | "lock-acquire-all" | "element-pop">;
+type UndoOperation = OperationOf<"wait-undo">;
+
+/** One copy of a named wait, in a log entry. */
+export interface WaitCopy {
+  readonly operation: WaitOperation;
+  readonly asker: Asker;
+  readonly name: CommandName;
+  readonly attempt: number;
+  readonly marks: KeyMarks;
+  /** True if a later command of the stream has run on one of the same keys. */
+  readonly isOvertaken: boolean;
+  /** Executes an operation as if it had no name. */
+  readonly host: { execute(operation: Operation): Reply };
+}
+
+/** The replies to `wait-undo`. A result that stays in effect is returned as an array of one element. */
+export const UNDO = { unknown: 0, nothingLeft: 1, hasResult: 2 } as const;
+
+/** Returns null if the operation is no lock request or blocking pop of a connection. */
+export function asWait(operation: Operation): Pick<WaitCopy, "operation" | "asker"> | null {
+  if (operation.kind === "element-pop")
+    return operation.asker === null ? null : { operation, asker: operation.asker };
+  const isLock = operation.kind === "lock-acquire" || operation.kind === "lock-acquire-all";
+  return isLock ? { operation, asker: operation } : null;
+}
+
+/** Runs a copy and stores its receipt. No other copy may be in effect. */
+export function startWait(
+  keyspace: Keyspace,
+  copy: WaitCopy,
+  deadlineMs = keyspace.nowMs + copy.operation.waitMs,
+): Reply {
+  const { operation, asker, attempt, marks } = copy;
+  const { user, stream, offset, stamp } = copy.name;
+  const reply = run(keyspace, copy, deadlineMs);
+  const isPop = operation.kind === "element-pop";
+  const origin = copyOf(asker);
+  const wait: WaitRecord = {
+    state: isQueued(reply) ? "queued" : "decided",
+    slot: keySlot(operation.db, keysOf(operation)[0] ?? ""),
+    session: asker.session,
+    origin,
+    claimant: origin,
+    attempt,
+    deadlineMs,
+    endsMs: isPop ? (keyspace.locks.elements.answers.find(asker)?.endsMs ?? 0) : 0,
+  };
+  const stored = isQueued(reply) ? null : storableWaitReply(reply);
+  const [kinds, ranMs] = [kindsOf(operation), keyspace.nowMs];
+  keyspace.receipts.put({ user, stream, offset, stamp, kinds, marks, ranMs, reply: stored, wait });
+  return reply;
+}
+
+function run(keyspace: Keyspace, copy: WaitCopy, deadlineMs: number): Reply {
+  const { operation, name, host } = copy;
+  if (copy.isOvertaken) return errors.OVERTAKEN;
+  if (operation.waitMs === 0) return host.execute(operation);
+  // No command starts behind a wait before the application has its reply [S10], so the earlier of two has no client.
+  const known = keyspace.receipts.ofStream(name);
+  if ((known.at(-1)?.offset ?? 0) > name.offset) return errors.OVERTAKEN;
+  const leftover = keyspace.locks.sessions.find(copy.asker.session)?.waiters ?? null;
+  const earlier = leftover === null ? undefined : keyspace.receipts.ofCopy(leftover);
+  if (earlier !== undefined) {
+    withdraw(keyspace, { kind: "lock-withdraw", ...requestOf(earlier.wait) });
+    markUndone(keyspace, earlier);
+    moveSession(keyspace, copy.asker);
+  }
+  if (deadlineMs === keyspace.nowMs + operation.waitMs) return host.execute(operation);
+  const waitMs = deadlineMs - keyspace.nowMs;
+  return waitMs > 0 ? host.execute({ ...operation, waitMs }) : null;
+}
+
+/** Applies a copy of a command that has a receipt: it takes over the waiter, claims the result, or runs again. */
+export function resumeWait(keyspace: Keyspace, copy: WaitCopy): Reply {
+  const { operation, name, asker, attempt } = copy;
+  const found = keyspace.receipts.find(name);
+  // A faulty agent may reuse a name for another command.
+  if (!isWaitReceipt(found) || found.marks !== copy.marks || found.kinds !== kindsOf(operation))
+    return errors.RESEND_UNKNOWN;
+  if (attempt <= found.wait.attempt) return errors.RESEND_UNKNOWN;
+  // This ends a waiter whose grace period is over, and so may replace the receipt.
+  if (found.wait.state === "queued") moveSession(keyspace, asker);
+  const receipt = claim(keyspace, keyspace.receipts.find(name) as WaitReceipt, asker, attempt);
+  const { wait } = receipt;
+  if (wait.state === "queued") return QUEUED;
+  if (wait.state === "decided") {
+    const reply = resultOf(keyspace, receipt);
+    if (operation.kind === "element-pop" || !isList(reply)) return reply;
+    // The pipeline may have released the lock itself.
+    if (copy.isOvertaken) return afterDelay(operation, reply, keyspace.nowMs - receipt.ranMs);
+    const { db, owner } = operation;
+    const grant = currentGrant(keyspace, { db, owner, keys: keysOf(operation) }, reply);
+    if (grant !== null) return grant;
+    withdraw(keyspace, { kind: "lock-withdraw", ...requestOf(wait) });
+  }
+  return isRepeatable(operation)
+    ? startWait(keyspace, copy, wait.deadlineMs)
+    : errors.RESEND_UNKNOWN;
+}
+
+/** Applies `wait-undo`. The sending node must never deliver a result that it has received for this attempt. */
+export function undoWait(
+  keyspace: Keyspace,
+  operation: UndoOperation,
+  commands: MachineCommands,
+): Reply {
+  const found = keyspace.receipts.find(operation);
+  if (!isWaitReceipt(found) || operation.attempt < found.wait.attempt) return UNDO.unknown;
+  const receipt = claim(keyspace, found, operation, operation.attempt);
+  const { state, session } = receipt.wait;
+  if (state === "undone") return UNDO.nothingLeft;
+  const reply = resultOf(keyspace, receipt);
+  if (state === "decided" && receipt.reply !== undefined && (reply === null || isError(reply)))
+    return UNDO.nothingLeft;
+  const { graceMs } = operation;
+  if (graceMs > 0) {
+    if (state === "decided") return UNDO.hasResult;
+    const { node, boot } = found.wait.claimant;
+    detachSession(keyspace, { kind: "lock-session-end", session, node, boot, graceMs });
+    return UNDO.nothingLeft;
+  }
+  if (revert(keyspace, operation, receipt, commands)) {
+    markUndone(keyspace, receipt);
+    return UNDO.nothingLeft;
+  }
+  // The owner may have held the lock before, and an element may have moved to another list.
+  if (operation.pop !== null || !isList(reply)) return [reply];
+  const grant = currentGrant(keyspace, operation, reply);
+  return grant === null ? UNDO.nothingLeft : [grant];
+}
+
+/** Removes the waiter, releases the grant or puts the element back. Returns false if that is impossible. */
+function revert(
+  keyspace: Keyspace,
+  { db, keys, pop, isGivenUp }: UndoOperation,
+  receipt: WaitReceipt,
+  commands: MachineCommands,
+): boolean {
+  const { wait } = receipt;
+  if (pop === null || wait.state === "queued") {
+    const withdrawal = { kind: "lock-give-up", ...requestOf(wait) } as const;
+    return (isGivenUp ? giveUp : withdraw)(keyspace, withdrawal) === 1;
+  }
+  const back = putBackOperation({ db, ...pop }, resultOf(keyspace, receipt), wait.endsMs);
+  if (back?.kind !== "element-put-back" || !keys.includes(back.key)) return false;
+  return !isError(putBack(keyspace, back, commands));
+}
+
+function claim(
+  { receipts }: Keyspace,
+  receipt: WaitReceipt,
+  by: Copy,
+  attempt: number,
+): WaitReceipt {
+  if (attempt === receipt.wait.attempt) return receipt;
+  const claimed = { ...receipt, wait: { ...receipt.wait, claimant: copyOf(by), attempt } };
+  receipts.put(claimed);
+  return claimed;
+}
+
+function markUndone({ receipts, nowMs }: Keyspace, receipt: WaitReceipt): void {
+  receipts.put({
+    ...receipt,
+    ranMs: nowMs,
+    reply: null,
+    wait: { ...receipt.wait, state: "undone" },
+  });
+}
+
+/** Attaches the session to the asker's node alone, so that only the loss of that node ends the wait. */
+function moveSession(keyspace: Keyspace, asker: Asker): void {
+  const { sessions } = keyspace.locks;
+  keepAlive(keyspace, asker);
+  const session = sessions.find(asker.session);
+  if (session === null) return;
+  sessions.removeNodes(
+    session,
+    ({ node, boot }: NodeBoot) => node !== asker.node || boot !== asker.boot,
+  );
+  if (!session.isAt(asker)) sessions.move(session, asker.node, asker.boot);
+}
+
+/** An element that is too large for a receipt is still among the group's stored replies. */
+function resultOf({ locks }: Keyspace, { reply, wait }: WaitReceipt): Reply {
+  if (reply !== undefined) return reply;
+  return locks.elements.answers.find(wait.origin)?.replies[0]?.reply ?? errors.ANSWER_NOT_KEPT;
+}
+
+/** Returns a stored grant with the time that remains now [S7], or null if any of its holds has ended. */
+function currentGrant(
+  keyspace: Keyspace,
+  { db, owner, keys }: Pick<UndoOperation, "db" | "owner" | "keys">,
+  reply: readonly Reply[],
+): Reply {
+  const [first = null] = reply;
+  const tokens = isList(first) ? first.map((pair) => (isList(pair) ? pair[1] : null)) : [first];
+  const grants = keys.flatMap((key, at) => {
+    const token = tokens[at];
+    return typeof token === "string" ? (findGrant(keyspace, { db, key, owner, token }) ?? []) : [];
+  });
+  return grants.length < keys.length
+    ? null
+    : [first, leastRemaining(keyspace, grants), ...reply.slice(2)];
+}
+
+/** Undoing takes back neither a SEQ number nor the count that LOCK.ACQUIREALL has added to an earlier hold. */
+function isRepeatable(operation: WaitOperation): boolean {
+  if (operation.kind === "element-pop") return true;
+  return (
+    operation.sequence === undefined &&
+    !(operation.kind === "lock-acquire-all" && operation.reentrant)
+  );
+}
+
+function kindsOf({ kind, waitMs }: WaitOperation): string {
+  return `${waitMs > 0 ? "wait" : "try"} ${kind}`;
+}
+
+function keysOf(operation: WaitOperation): readonly string[] {
+  return operation.kind === "lock-acquire" ? [operation.key] : operation.keys;
+}
+
+function copyOf({ node, boot, request }: Copy): Copy {
+  return { node, boot, request };
+}
+
+function isList(reply: Reply): reply is readonly Reply[] {
+  return Array.isArray(reply);
+}

@@ -1,0 +1,93 @@
+/**
+ * Undoes a named wait in its group, see `machine/receipts/named-waits.ts`. After the first call, the request may deliver
+ * only the result that {@link WaitUndo.now} reports: any other may have been undone [S9].
+ */
+import type { CommandName } from "../base/command-name.ts";
+import type { GroupId, Millis } from "../base/ids.ts";
+import { WAIT_MOVE_GRACE_MS } from "../base/limits.ts";
+import type { Reply } from "../base/reply.ts";
+import type { Operation } from "../machine/operation.ts";
+import { UNDO } from "../machine/receipts/named-waits.ts";
+import type { Anchor } from "./lane.ts";
+import type { CleanupOptions, LockCleanups } from "./lock-cleanups.ts";
+import type { LockRequestOperation } from "./lock-replies.ts";
+import type { LockSession } from "./lock-session.ts";
+import type { NodeContext } from "./node-context.ts";
+
+interface UndoHost {
+  readonly context: NodeContext;
+  readonly cleanups: LockCleanups;
+}
+
+interface UndoneRequest extends Anchor {
+  readonly number: number;
+  readonly firstGroup: GroupId;
+  readonly session: LockSession;
+}
+
+/** The result of a request that could not be undone, or whether nothing of it is left. */
+export type UndoOutcome = { readonly kept: Reply } | "undone" | "unknown";
+
+export class WaitUndo {
+  readonly #host: UndoHost;
+  readonly #request: UndoneRequest;
+  readonly #operation: LockRequestOperation;
+  readonly #name: CommandName;
+
+  constructor(
+    host: UndoHost,
+    request: UndoneRequest,
+    operation: LockRequestOperation,
+    name: CommandName,
+  ) {
+    this.#host = host;
+    this.#request = request;
+    this.#operation = operation;
+    this.#name = name;
+  }
+
+  /** For a client that no longer waits. `isGivenUp` is true for CLIENT UNBLOCK. */
+  now(done?: (outcome: UndoOutcome) => void, isGivenUp = false): void {
+    this.#send(this.#step(0, isGivenUp), { done: (reply) => done?.(outcomeOf(reply)) });
+  }
+
+  /** For a stream that has left this node. Its agent may have failed, or may resend the command elsewhere. */
+  unlessResent(): void {
+    const delayTicks = Math.ceil(WAIT_MOVE_GRACE_MS / this.#host.context.timings.tickMs);
+    const done = (reply: Reply): void => {
+      if (reply === UNDO.hasResult) this.#send(this.#step(0, false), { delayTicks });
+    };
+    this.#send(this.#step(WAIT_MOVE_GRACE_MS, false), { done });
+  }
+
+  #send(step: Operation, options: CleanupOptions): void {
+    const request = this.#request;
+    this.#host.cleanups.send(request.firstGroup, step, {
+      ...options,
+      anchor: request,
+      behind: request.session,
+    });
+  }
+
+  #step(graceMs: Millis, isGivenUp: boolean): Operation {
+    const operation = this.#operation;
+    const { user, stream, offset, attempt = 0 } = this.#name;
+    const { self: node, boot } = this.#host.context;
+    const isPop = operation.kind === "element";
+    return {
+      kind: "wait-undo",
+      db: operation.db,
+      keys: operation.kind === "lock-acquire" ? [operation.key] : operation.keys,
+      ...{ user, stream, offset, attempt, node, boot, request: this.#request.number },
+      owner: isPop ? "" : operation.owner,
+      pop: isPop ? { before: operation.before, after: operation.after } : null,
+      graceMs,
+      isGivenUp,
+    };
+  }
+}
+
+function outcomeOf(reply: Reply): UndoOutcome {
+  if (Array.isArray(reply)) return { kept: reply[0] as Reply };
+  return reply === UNDO.nothingLeft ? "undone" : "unknown";
+}

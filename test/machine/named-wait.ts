@@ -1,0 +1,62 @@
+/** A command of an agent's stream that may wait. Attempt N comes from node N. */
+import type { CommandName } from "../../src/base/command-name.ts";
+import type { Reply } from "../../src/base/reply.ts";
+import type { Asker, LockAcquireOperation } from "../../src/machine/locks/lock-operation.ts";
+import { streamSessionId } from "../../src/machine/locks/stream-session.ts";
+import type { OperationOf } from "../../src/machine/operation.ts";
+import { operationKeys } from "../../src/machine/operations/table.ts";
+import { asking } from "./locks/lock-rig.ts";
+import { Rig } from "./machine-fixture.ts";
+import { applyNamed, nameOf, streamId } from "./named.ts";
+
+/** The lease and the timeout. */
+export const LONG_MS = 100_000;
+
+const NOW = new Rig().wallMs;
+
+const POP = { type: "list", before: ["lmpop", "1"], after: ["left"] } as const;
+
+type Build = (asker: Asker) => OperationOf<"lock-acquire" | "element-pop">;
+
+export class NamedWait {
+  readonly name: CommandName;
+  readonly #build: Build;
+
+  /** Requests the lock `k`. Each owner has its own stream. */
+  static lock(owner: string, more: Partial<LockAcquireOperation> = {}): NamedWait {
+    const terms = { ttlMs: LONG_MS, waitMs: LONG_MS, ...more };
+    return new NamedWait(owner, 10, (asker) => asking("k", owner, { ...terms, ...asker }));
+  }
+
+  static pop(stream: string, keys: readonly string[], offset = 10): NamedWait {
+    const pop = { kind: "element-pop", db: 0, keys, pop: POP, waitMs: LONG_MS } as const;
+    return new NamedWait(stream, offset, (asker) => ({ ...pop, asker }));
+  }
+
+  constructor(stream: string, offset: number, build: Build) {
+    this.name = nameOf(offset, NOW, { stream: streamId(stream) });
+    this.#build = build;
+  }
+
+  asker(node: number): Asker {
+    const { user, stream, offset } = this.name;
+    const request = 1_000_000 * stream.charCodeAt(0) + offset;
+    return { session: streamSessionId(user, stream), node, boot: 1, request, address: "" };
+  }
+
+  send(rig: Rig, attempt: number): Reply {
+    const name = { ...this.name, isResent: attempt > 1, attempt };
+    return applyNamed(rig, name, this.#build(this.asker(attempt)));
+  }
+
+  undo(rig: Rig, attempt: number, graceMs = 0): Reply {
+    const { user, stream, offset } = this.name;
+    const { node, boot, request } = this.asker(attempt);
+    const sent = this.#build(this.asker(attempt));
+    return rig.apply({
+      ...{ kind: "wait-undo", db: 0, keys: operationKeys(sent), graceMs, isGivenUp: false },
+      ...{ user, stream, offset, attempt, node, boot, request },
+      ...(sent.kind === "element-pop" ? { owner: "", pop: POP } : { owner: sent.owner, pop: null }),
+    });
+  }
+}
