@@ -81,6 +81,25 @@ export interface OpenFrame extends OnStream {
   readonly answered: number;
   /** The commands up to this offset may have run on another node. */
   readonly resentThrough: number;
+  /** Absent before revision 2. */
+  readonly history?: StreamHistory;
+}
+
+/** What has happened to a stream on its earlier links. */
+export interface StreamHistory {
+  /** Of the commands that need a tie, only those up to this offset may have started. */
+  readonly tiedThrough: number;
+  /** How long the stream has been waiting for its next reply. */
+  readonly waitedMs: Millis;
+}
+
+/**
+ * From a node: asks the agent not to move the stream until the command that ends at `offset` is answered. The agent
+ * agrees by returning the frame. It needs revision 2.
+ */
+export interface TieFrame extends OnStream {
+  readonly kind: "tie";
+  readonly offset: number;
 }
 
 export interface DataFrame extends OnStream {
@@ -110,6 +129,7 @@ export type AgentFrame =
   | RevisionFrame
   | OpenFrame
   | DataFrame
+  | TieFrame
   | CreditFrame
   /** The application has closed its side. */
   | (OnStream & { readonly kind: "end" })
@@ -188,6 +208,7 @@ export type NodeFrame =
   | RevisionFrame
   | OutFrame
   | PartFrame
+  | TieFrame
   | CreditFrame
   | CloseFrame
   | StatusFrame
@@ -207,6 +228,7 @@ const CODES = {
   part: 10,
   heartbeat: 20,
   watch: 21,
+  tie: 14,
 };
 
 const OUT_FLAGS = { isResumable: 1, isListening: 2, hasState: 4, hasCursor: 8 };
@@ -241,6 +263,9 @@ export function writeFrame(writer: ByteWriter, frame: AgentFrame | NodeFrame): v
     case "revision":
       writer.varint(0);
       writer.varint(frame.latest);
+      break;
+    case "tie":
+      writer.varint(frame.offset);
       break;
     case "end":
     case "leave":
@@ -295,6 +320,9 @@ function writeOpen(writer: ByteWriter, frame: OpenFrame): void {
   writer.varint(frame.restart);
   writer.varint(frame.answered);
   writer.varint(frame.resentThrough);
+  if (frame.history === undefined) return;
+  writer.varint(frame.history.tiedThrough);
+  writer.varint(frame.history.waitedMs);
 }
 
 function writeStatus(writer: ByteWriter, frame: StatusFrame): void {
@@ -340,6 +368,8 @@ function readAgentFrame(reader: ByteReader): AgentFrame | null {
     }
     case CODES.open:
       return readOpen(reader, handle);
+    case CODES.tie:
+      return { kind: "tie", handle, offset: reader.varint() };
     case CODES.credit:
       return readCredit(reader, handle);
     case CODES.end:
@@ -370,6 +400,9 @@ function readOpen(reader: ByteReader, handle: number): OpenFrame | null {
     restart: reader.varint(),
     answered: reader.varint(),
     resentThrough: reader.varint(),
+    ...(reader.remaining > 0 && {
+      history: { tiedThrough: reader.varint(), waitedMs: reader.varint() },
+    }),
   };
   const { id, port, state, restart, answered, resentThrough } = frame;
   // Offsets must remain exact integers while the stream grows.
@@ -391,6 +424,8 @@ function readNodeFrame(reader: ByteReader): NodeFrame | null {
       return readOut(reader, handle);
     case CODES.part:
       return { kind: "part", handle, bytes: reader.bytes(reader.remaining) };
+    case CODES.tie:
+      return { kind: "tie", handle, offset: reader.varint() };
     case CODES.credit:
       return readCredit(reader, handle);
     case CODES.close: {

@@ -35,6 +35,7 @@ export interface LinkedStream {
   output(frame: OutFrame): void;
   outputPart(bytes: Uint8Array): void;
   credited(bytes: number): void;
+  tie(offset: number): void;
   closedByNode(frame: CloseFrame): void;
 }
 
@@ -220,6 +221,7 @@ export class Link<Stream extends LinkedStream> {
       if (frame.kind === "out") stream?.output(frame);
       else if (frame.kind === "part") stream?.outputPart(frame.bytes);
       else if (frame.kind === "credit") stream?.credited(frame.bytes);
+      else if (frame.kind === "tie") stream?.tie(frame.offset);
       else stream?.closedByNode(frame);
     }
     return !this.#isClosed;

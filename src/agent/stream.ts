@@ -3,7 +3,7 @@ import { STREAM_ID_BYTES } from "../base/command-name.ts";
 import type { Millis } from "../base/ids.ts";
 import { AGENT_KEPT_BYTES_MAX, STREAM_KEPT_BYTES_MAX } from "../base/limits.ts";
 import type { CloseFrame, Login, OutFrame } from "./frames.ts";
-import { DATA_OVERHEAD_BYTES, WINDOW_BYTES } from "./frames.ts";
+import { DATA_OVERHEAD_BYTES, REVISIONS, WINDOW_BYTES } from "./frames.ts";
 import type { InputTotal } from "./input-log.ts";
 import { InputLog } from "./input-log.ts";
 import type { Link, LinkedStream } from "./link.ts";
@@ -53,6 +53,11 @@ export class Stream implements PipeEvents, LinkedStream {
   #sent = 0;
   /** The commands up to here may have run on an earlier link [S2]. */
   #resentThrough = 0;
+  /** The end of the last command for which the stream was tied: to the current link, and to an earlier one [S8]. */
+  #tiedThrough = 0;
+  #earlierTiedThrough = 0;
+  /** False if the node starts such commands without asking. */
+  #hasTies = true;
   #window = 0;
   #isPaused = false;
   #hasInputEnded = false;
@@ -87,7 +92,12 @@ export class Stream implements PipeEvents, LinkedStream {
     return this.#answered < this.#input.end;
   }
 
+  /** True if the stream may leave a link that is still open. */
   get isResumable(): boolean {
+    return this.#answered >= this.#tiedThrough && this.#canContinue;
+  }
+
+  get #canContinue(): boolean {
     return (
       this.#isResumable &&
       !this.#hasGivenUp &&
@@ -143,6 +153,8 @@ export class Stream implements PipeEvents, LinkedStream {
     this.#window = WINDOW_BYTES;
     this.#isEndSent = false;
     this.#input.rewind(this.#restart);
+    this.#hasTies = link.revision >= REVISIONS.v0_13;
+    const waitedMs = Math.floor(this.#owner.ports.clock.monotonicMs() - this.progressAtMs);
     link.send({
       kind: "open",
       handle: this.#handle,
@@ -154,6 +166,7 @@ export class Stream implements PipeEvents, LinkedStream {
       restart: this.#restart,
       answered: this.#answered,
       resentThrough: this.#resentThrough,
+      ...(this.#hasTies && { history: { tiedThrough: this.#earlierTiedThrough, waitedMs } }),
     });
     this.#send();
   }
@@ -224,6 +237,12 @@ export class Stream implements PipeEvents, LinkedStream {
     this.#send();
   }
 
+  tie(offset: number): void {
+    this.#tiedThrough = offset;
+    this.#link?.send({ kind: "tie", handle: this.#handle, offset });
+    this.#noteWaiting();
+  }
+
   closedByNode({ reason, error }: CloseFrame): void {
     this.#detach();
     if (reason === "dismissed") this.#continueElsewhere(this.#answered);
@@ -235,7 +254,10 @@ export class Stream implements PipeEvents, LinkedStream {
   #continueElsewhere(ranThrough: number): void {
     this.#detach();
     this.#resentThrough = Math.max(this.#resentThrough, ranThrough);
-    if (!this.isResumable) this.close("its node failed or stopped while it could not be resumed");
+    const tiedThrough = this.#hasTies ? Math.min(this.#tiedThrough, ranThrough) : ranThrough;
+    this.#earlierTiedThrough = Math.max(this.#earlierTiedThrough, tiedThrough);
+    this.#tiedThrough = 0;
+    if (!this.#canContinue) this.close("its node failed or stopped while it could not be resumed");
     else if (this.hasRequests || (this.#isListening && !this.#hasInputEnded))
       this.#owner.needsLink(this);
     else if (this.#hasInputEnded) this.close(null);

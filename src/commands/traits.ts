@@ -10,6 +10,8 @@
  * - `tied`: has no receipt, and a late copy could undo later commands. If its node fails, it returns UNKNOWN.
  * - `blocking`: waits on its node, which undoes the wait when the connection leaves. That closes the connection.
  * - `pinning`: like `blocking`, but the connection depends on its node for good.
+ *
+ * The last three start only after the agent has agreed to stay, see `server/streams/stream-ties.ts`.
  */
 export type MoveKind = "plain" | "setting" | "unrepeatable" | "tied" | "blocking" | "pinning";
 

@@ -1828,8 +1828,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a node runs a resent wait again [S8]",
     file: "server/streams/stream.ts",
-    find: "} else if (isResent) {",
-    replace: "} else if (false) {",
+    find: "if (this.ties.mayHaveStarted(offset)) {",
+    replace: "if (false) {",
     flags: AGENTS,
   },
   {

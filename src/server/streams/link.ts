@@ -21,7 +21,6 @@ import { Stream } from "./stream.ts";
 import type { StreamSocket } from "./stream-socket.ts";
 
 export interface LinkHost extends StreamHost {
-  nowMs(): Millis;
   status(request: "unasked" | "idle" | "urgent"): StatusFrame;
   /** Returns the connection of a stream, an error for its client, or null if the stream should use another node. */
   connect(link: Link, socket: StreamSocket, frame: OpenFrame): Connection | ErrorReply | null;
@@ -179,6 +178,7 @@ export class Link implements StreamCarrier {
     if (stream === undefined) return frame.handle <= this.#lastHandle;
     if (frame.kind === "data") return stream.input(frame);
     if (frame.kind === "credit") return stream.socket.credited(frame.bytes);
+    if (frame.kind === "tie") return stream.ties.confirmed(frame.offset);
     if (frame.kind === "end") return stream.socket.receiveEnd();
     stream.abandon();
     return true;

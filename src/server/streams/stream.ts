@@ -5,7 +5,7 @@
 import type { CloseReason, DataFrame, Login, OpenFrame } from "../../agent/frames.ts";
 import { present } from "../../base/assert.ts";
 import type { CommandName } from "../../base/command-name.ts";
-import type { WallMillis } from "../../base/ids.ts";
+import type { Millis, WallMillis } from "../../base/ids.ts";
 import type { Scheduler } from "../../base/ports.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { isError } from "../../base/reply.ts";
@@ -30,6 +30,7 @@ import { StreamOutbox } from "./stream-outbox.ts";
 import { StreamSocket } from "./stream-socket.ts";
 import type { StreamState } from "./stream-state.ts";
 import { decodeState, encodeState, restoreVersions } from "./stream-state.ts";
+import { StreamTies } from "./stream-ties.ts";
 
 /** The `data` frames with different stamps that may wait for their commands to start. */
 const STAMPS_MAX = { loggedIn: 65_536, anonymous: 4_096 };
@@ -40,6 +41,7 @@ export interface StreamHost {
   readonly scheduler: Scheduler;
   readonly pubsub: PubSub;
   readonly messages: MessageLog;
+  nowMs(): Millis;
   /** Runs a command as for any other connection. */
   run(args: readonly string[], connection: Connection): void;
 }
@@ -60,6 +62,7 @@ interface Decoded extends StreamCommand {
 export class Stream implements ConnectionStream {
   readonly handle: number;
   readonly socket: StreamSocket;
+  readonly ties: StreamTies;
   current: Decoded;
   #connection: Connection | null = null;
   readonly #host: StreamHost;
@@ -99,6 +102,7 @@ export class Stream implements ConnectionStream {
     this.#host = host;
     this.#carrier = carrier;
     this.#outbox = new StreamOutbox(carrier);
+    this.ties = new StreamTies(frame, carrier, host);
     this.#id = frame.id;
     this.#agentLogin = frame.login;
     this.#opened = { restart, answered, resentThrough };
@@ -215,18 +219,28 @@ export class Stream implements ConnectionStream {
     this.current = { stream: this, name, offset, isReplayed, command, kind };
     if (kind === "plain") this.#host.run(args, connection);
     else if (kind === "setting") connection.inTurn(() => this.#host.run(args, connection));
-    else if (kind === "unrepeatable" || kind === "tied") {
-      if (isResent) connection.reply(errors.NOT_RESENT, args);
-      else this.#host.run(args, connection);
-    } else if (isResent) {
-      // The previous node undoes this command, even if its reply were delivered from here [S8].
-      connection.end();
-    } else {
-      this.#unnamedThrough = Infinity;
-      this.#isPinned ||= kind === "pinning";
-      this.#carrier.wantsFlush(this);
-      this.#host.run(args, connection);
+    else if (kind !== "unrepeatable") this.#runTied(args, connection);
+    else if (isResent) connection.reply(errors.NOT_RESENT, args);
+    else this.#host.run(args, connection);
+  }
+
+  /** Runs the current command, which only one node may ever start [S8]. */
+  #runTied(args: readonly string[], connection: Connection): void {
+    const { kind, offset } = this.current;
+    if (this.ties.mayHaveStarted(offset)) {
+      // The previous node undoes a wait or a session, even if its reply were delivered from here.
+      return kind === "tied" ? connection.reply(errors.NOT_RESENT, args) : connection.end();
     }
+    const start = (): void => {
+      if (kind !== "tied") {
+        this.#unnamedThrough = Infinity;
+        this.#isPinned ||= kind === "pinning";
+        this.#carrier.wantsFlush(this);
+      }
+      this.#host.run(args, connection);
+    };
+    if (this.#isPinned) start();
+    else this.ties.whenTied(connection, offset, start);
   }
 
   immediate(reply: Reply): Reply {

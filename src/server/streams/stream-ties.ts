@@ -1,0 +1,67 @@
+/**
+ * [S8] Starts a command that has no receipt only after the agent has agreed to keep the stream on this link.
+ *
+ *     node                  agent
+ *     tie ────────────────▶ moves the stream only if the link closes, until the command is answered
+ *     starts ◀───────────── tie
+ *
+ * If the stream moves first, this node never starts the command, and the next one runs it as if it were new.
+ */
+import type { OpenFrame, TieFrame } from "../../agent/frames.ts";
+import type { Millis } from "../../base/ids.ts";
+import { AGENT_PATIENCE_MS } from "../../base/limits.ts";
+import type { Connection } from "../connection.ts";
+
+/** After a longer pause, the agent may have closed the link since it agreed, so the node asks again. */
+const TIE_VALID_MS: Millis = AGENT_PATIENCE_MS - 1_000;
+
+export class StreamTies {
+  readonly #handle: number;
+  readonly #link: { send(frame: TieFrame): void };
+  readonly #clock: { nowMs(): Millis };
+  /** False for an agent before 0.13.0, whose commands start at once. */
+  readonly #isSupported: boolean;
+  readonly #startedThrough: number;
+  #asked: {
+    readonly connection: Connection;
+    readonly offset: number;
+    readonly atMs: Millis;
+  } | null = null;
+
+  constructor(frame: OpenFrame, link: { send(frame: TieFrame): void }, clock: { nowMs(): Millis }) {
+    this.#handle = frame.handle;
+    this.#link = link;
+    this.#clock = clock;
+    this.#isSupported = frame.history !== undefined;
+    this.#startedThrough = frame.history?.tiedThrough ?? frame.resentThrough;
+  }
+
+  /** True if another node may have started the command that ends at `offset` without a name. */
+  mayHaveStarted(offset: number): boolean {
+    return offset <= this.#startedThrough;
+  }
+
+  /** Delays the connection's current command, and all later ones. The earlier ones can move until they are answered. */
+  whenTied(connection: Connection, offset: number, start: () => void): void {
+    if (!this.#isSupported) return start();
+    connection.inTurn(() => {
+      connection.holdBack(start);
+      this.#ask(connection, offset);
+    });
+  }
+
+  /** Returns false if the agent has broken the protocol. */
+  confirmed(offset: number): boolean {
+    const asked = this.#asked;
+    if (asked?.offset !== offset) return false;
+    this.#asked = null;
+    if (this.#clock.nowMs() - asked.atMs > TIE_VALID_MS) this.#ask(asked.connection, offset);
+    else asked.connection.release();
+    return true;
+  }
+
+  #ask(connection: Connection, offset: number): void {
+    this.#asked = { connection, offset, atMs: this.#clock.nowMs() };
+    this.#link.send({ kind: "tie", handle: this.#handle, offset });
+  }
+}
