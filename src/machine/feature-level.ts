@@ -244,6 +244,8 @@ export const FEATURES = {
   pooledQuotas: 16,
   /** A part of a batch of renewals runs although its group has the receipt of another part. */
   batchReceipts: 16,
+  /** A stream with OPTIN tracking can move. An older node would not track its next read. */
+  resumedOptIn: 16,
   /** A blocked request of an agent's stream has a name, so that it can continue on another node. */
   namedWaits: 16,
   /** The ACL rule `reset` leaves a user in its tenant. */

@@ -166,6 +166,7 @@ export class Links {
       messages,
       pubsub: server.pubsub,
       nowMs: () => clock.monotonicMs(),
+      featureLevel: () => this.#core.group(0).summary.level,
       run: (args, connection) => server.run(args, connection),
       status: (request) => this.#status(request),
       connect: (link, socket, frame) => this.#connect(link, socket, frame),

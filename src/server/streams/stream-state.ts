@@ -9,6 +9,7 @@ import { DATABASES } from "../../base/limits.ts";
 import { NameMap } from "../../base/name-map.ts";
 import type { Session } from "../../commands/session.ts";
 import { lookup } from "../../commands/table.ts";
+import { FEATURES } from "../../machine/feature-level.ts";
 import { bareName } from "../../machine/namespace.ts";
 import type { SubscriptionKind } from "../pubsub.ts";
 
@@ -35,6 +36,7 @@ const SERVER_CHANNEL_PREFIX = "__";
 
 export interface StateSources {
   readonly session: Session;
+  readonly featureLevel: number;
   /** The connection's own login. Null if it uses the agent's. */
   readonly login: Login | null;
   readonly subscriptions: Readonly<Record<SubscriptionKind, Iterable<string>>> | undefined;
@@ -82,7 +84,12 @@ export function restoreVersions(session: Session, { commands, versions }: Stream
   }
 }
 
-function stateOf({ session, login, subscriptions }: StateSources): StreamState | null {
+function stateOf({
+  session,
+  featureLevel,
+  login,
+  subscriptions,
+}: StateSources): StreamState | null {
   const { protocol, name, db, libraryName, libraryVersion, tracking } = session;
   if (session.isMonitor) return null;
   const commands: Arguments[] = [];
@@ -95,11 +102,13 @@ function stateOf({ session, login, subscriptions }: StateSources): StreamState |
   if (session.noEvict) commands.push(["CLIENT", "NO-EVICT", "ON"]);
   if (session.noTouch) commands.push(["CLIENT", "NO-TOUCH", "ON"]);
   if (tracking !== null) {
-    // The target of a redirect is on this node, and CLIENT CACHING applies to a command that may be resent without it.
-    if (tracking.redirect !== 0 || tracking.optIn || tracking.optOut) return null;
+    // The target of a redirect is on this node.
+    if (tracking.redirect !== 0) return null;
+    if (tracking.optIn && featureLevel < FEATURES.resumedOptIn) return null;
     commands.push([
       ...["CLIENT", "TRACKING", "ON", ...(tracking.broadcast ? ["BCAST"] : [])],
       ...tracking.prefixes.flatMap((prefix) => (prefix === "" ? [] : ["PREFIX", prefix])),
+      ...(tracking.optIn ? ["OPTIN"] : tracking.optOut ? ["OPTOUT"] : []),
       ...(tracking.noLoop ? ["NOLOOP"] : []),
     ]);
   }

@@ -42,6 +42,7 @@ export interface StreamHost {
   readonly pubsub: PubSub;
   readonly messages: MessageLog;
   nowMs(): Millis;
+  featureLevel(): number;
   /** Runs a command as for any other connection. */
   run(args: readonly string[], connection: Connection): void;
 }
@@ -276,6 +277,9 @@ export class Stream implements ConnectionStream {
     if (!this.#isInTransaction) this.#restart = offset;
     // Queued again, the command might be accepted, and EXEC would then run although the client has seen it fail.
     else if (isError(reply)) this.#isStateResumable = false;
+    // A receipt does not say which keys its script or transaction has read, so this node may not track them.
+    if (answered.name?.isResent === true && hasTrait(command?.spec ?? {}, "may-write"))
+      invalidateAll(connection);
   }
 
   accepts({ origin }: Message): boolean {
@@ -375,8 +379,9 @@ export class Stream implements ConnectionStream {
       if (isSubscriber(session))
         this.#messages = new StreamMessages(connection, this.#host, restoring.cursor);
       if (this.#messages?.replay() === false) return this.refuse(errors.MESSAGES_MISSED);
-      if (session.tracking !== null && session.protocol === 3)
-        connection.push(new Frame(["invalidate", null]));
+      // The previous node may have answered a CLIENT CACHING. To track one command too many is harmless.
+      if (session.tracking?.optIn === true) session.tracking.caching = true;
+      invalidateAll(connection);
       connection.release();
     });
   }
@@ -390,7 +395,13 @@ export class Stream implements ConnectionStream {
     if (command?.spec.name === "reset") this.#resetLogin(connection);
     const { pubsub, messages, scheduler } = this.#host;
     const subscriptions = pubsub.subscriptionsOf(connection);
-    this.#unsentState = encodeState({ session, login: this.#ownLogin, subscriptions });
+    const featureLevel = this.#host.featureLevel();
+    this.#unsentState = encodeState({
+      session,
+      featureLevel,
+      login: this.#ownLogin,
+      subscriptions,
+    });
     this.#isStateResumable = this.#unsentState !== null;
     if (subscriptions === undefined) this.#messages = null;
     else if (this.#messages === null)
@@ -410,6 +421,11 @@ export class Stream implements ConnectionStream {
     });
     this.#host.scheduler.defer(() => connection.release());
   }
+}
+
+function invalidateAll(connection: Connection): void {
+  const { tracking, protocol } = connection.session;
+  if (tracking !== null && protocol === 3) connection.push(new Frame(["invalidate", null]));
 }
 
 function authCommand({ user, password }: Login): readonly string[] {
