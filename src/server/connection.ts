@@ -126,6 +126,11 @@ export class Connection implements ReplyOwner, Subscriber {
     return this.#output.queue.length;
   }
 
+  /** The commands that have started, and have no result yet. */
+  unanswered(): readonly PendingReply[] {
+    return this.#output.queue.unanswered();
+  }
+
   /** Bytes held for this connection: unparsed input and unsent output. */
   get bufferedBytes(): number {
     return this.#decoder.bufferedBytes + this.#socket.writableLength;

@@ -84,6 +84,10 @@ export const NO_RECEIPTS = errorReply(
   "TRYAGAIN the cluster has not reached the feature level that agents need; finish its upgrade",
 );
 
+export const RESENT_TOO_LATE = errorReply(
+  "TRYAGAIN no node completed this command before the request timed out; retry in a moment",
+);
+
 export const NOT_RESENT = errorReply(
   "UNKNOWN the node that received this command failed, and the command cannot be repeated safely; it may have taken effect",
 );

@@ -44,6 +44,7 @@ export class PendingReply implements RoutedSink, ClientContext {
   /** Set if this reply completes a command that has come through an agent. */
   command: StreamCommand | null = null;
   name: CommandName | null = null;
+  #isExpired = false;
   readonly #owner: ReplyOwner;
   /** Kept for the slow log, and cleared once the command is done. */
   args: readonly string[];
@@ -100,10 +101,20 @@ export class PendingReply implements RoutedSink, ClientContext {
   }
 
   get isAbandoned(): boolean {
-    return !this.done && this.#owner.hasGivenUp(this);
+    return this.done ? this.#isExpired : this.#owner.hasGivenUp(this);
+  }
+
+  /** Answers with an error before the result is known. The result is discarded, and an unsent write is dropped. */
+  expire(error: Reply): void {
+    if (this.done) return;
+    this.#isExpired = true;
+    this.reply = error;
+    this.done = true;
+    this.#owner.resolved(this);
   }
 
   resolve(reply: Reply): void {
+    if (this.#isExpired) return;
     this.reply = this.#finish === undefined ? reply : this.#finish(reply);
     this.done = true;
     this.#owner.resolved(this);
@@ -142,6 +153,12 @@ export class ReplyQueue {
   /** True when a reply is ready to be written. */
   get isHeadDone(): boolean {
     return this.#head !== null && this.#head.done;
+  }
+
+  unanswered(): PendingReply[] {
+    const found = [];
+    for (let one = this.#head; one !== null; one = one.next) if (!one.done) found.push(one);
+    return found;
   }
 
   push(pending: PendingReply): void {

@@ -1,10 +1,13 @@
 /** What a `Connection` tells its stream, if it comes through an agent. */
 import type { CommandName } from "../../base/command-name.ts";
 import type { Reply } from "../../base/reply.ts";
+import type { Command } from "../../commands/table.ts";
 import type { Message } from "../subscriber.ts";
 
 export interface StreamCommand {
   readonly stream: Pick<ConnectionStream, "answered">;
+  /** Null if the command is unknown. */
+  readonly command: Command | null;
   /** Null if the command is never resent. */
   readonly name: CommandName | null;
   /** The offset in the stream at which the command ends. */

@@ -166,6 +166,8 @@ export class Links {
       messages,
       pubsub: server.pubsub,
       nowMs: () => clock.monotonicMs(),
+      stampMs: () => this.#core.stamps.nowMs(),
+      requestTimeoutMs: this.#core.timings.requestTimeoutMs,
       featureLevel: () => this.#core.group(0).summary.level,
       run: (args, connection) => server.run(args, connection),
       status: (request) => this.#status(request),

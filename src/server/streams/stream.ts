@@ -6,7 +6,6 @@ import type { CloseReason, DataFrame, Login, OpenFrame } from "../../agent/frame
 import { present } from "../../base/assert.ts";
 import type { CommandName } from "../../base/command-name.ts";
 import type { Millis, WallMillis } from "../../base/ids.ts";
-import type { Scheduler } from "../../base/ports.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { isError } from "../../base/reply.ts";
 import { isSubscriber } from "../../commands/redis/pubsub.ts";
@@ -24,6 +23,8 @@ import { Frame } from "../subscriber.ts";
 import type { ConnectionStream, StreamCommand } from "./connection-stream.ts";
 import { MessageCursor } from "./message-cursor.ts";
 import type { MessageLog } from "./message-log.ts";
+import type { DeadlineHost } from "./resend-deadline.ts";
+import { ResendDeadline } from "./resend-deadline.ts";
 import { StreamMessages } from "./stream-messages.ts";
 import type { OutboxLink } from "./stream-outbox.ts";
 import { StreamOutbox } from "./stream-outbox.ts";
@@ -37,8 +38,7 @@ const STAMPS_MAX = { loggedIn: 65_536, anonymous: 4_096 };
 
 const NOTHING = new Uint8Array(0);
 
-export interface StreamHost {
-  readonly scheduler: Scheduler;
+export interface StreamHost extends DeadlineHost {
   readonly pubsub: PubSub;
   readonly messages: MessageLog;
   nowMs(): Millis;
@@ -56,7 +56,6 @@ export interface StreamCarrier extends OutboxLink {
 }
 
 interface Decoded extends StreamCommand {
-  readonly command: Command | null;
   readonly kind: MoveKind;
 }
 
@@ -93,6 +92,7 @@ export class Stream implements ConnectionStream {
   #isResumableSent = true;
   /** Set until the commands of the state have run. */
   #restoring: { readonly state: StreamState; readonly cursor: MessageCursor } | null = null;
+  readonly #deadline: ResendDeadline | null;
   #messages: StreamMessages | null = null;
   #isDismissed = false;
   #isClosed = false;
@@ -104,6 +104,8 @@ export class Stream implements ConnectionStream {
     this.#carrier = carrier;
     this.#outbox = new StreamOutbox(carrier);
     this.ties = new StreamTies(frame, carrier, host);
+    const waitedMs = resentThrough > answered ? frame.history?.waitedMs : undefined;
+    this.#deadline = waitedMs === undefined ? null : new ResendDeadline(host, waitedMs);
     this.#id = frame.id;
     this.#agentLogin = frame.login;
     this.#opened = { restart, answered, resentThrough };
@@ -175,6 +177,7 @@ export class Stream implements ConnectionStream {
   /** Ends the stream on this node without a further frame. Commands that have not started never run. */
   abandon(): void {
     this.#isClosed = true;
+    this.#deadline?.stop();
     this.#carrier.closed(this);
     this.#connection?.destroy();
   }
@@ -218,6 +221,7 @@ export class Stream implements ConnectionStream {
         }
       : null;
     this.current = { stream: this, name, offset, isReplayed, command, kind };
+    if (isResent && isNamed) this.#deadline?.start(connection, stamp);
     if (kind === "plain") this.#host.run(args, connection);
     else if (kind === "setting") connection.inTurn(() => this.#host.run(args, connection));
     else if (kind !== "unrepeatable") this.#runTied(args, connection);
@@ -262,6 +266,7 @@ export class Stream implements ConnectionStream {
       return;
     }
     this.#answered = offset;
+    this.#deadline?.stop();
     // If the first copy has succeeded, the resent commands behind it would now run again, somewhere else [S1].
     const isFollowed = offset < this.#opened.resentThrough;
     if (
@@ -349,6 +354,7 @@ export class Stream implements ConnectionStream {
     // The agent must have the latest cursor, and must know if a command has tied the stream to this node.
     if (reason === "dismissed") this.#send(NOTHING);
     this.#isClosed = true;
+    this.#deadline?.stop();
     this.#carrier.send({ kind: "close", handle: this.handle, reason, error });
     this.#carrier.closed(this);
   }
