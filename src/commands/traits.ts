@@ -45,7 +45,8 @@ export type Trait =
   /** Can change keys or publish messages, although Redis does not flag it as a write. */
   | "may-write";
 
-interface Described {
+/** The part of a definition that this file reads. */
+export interface Described {
   readonly allowed?: readonly Restriction[];
   readonly traits?: readonly Trait[];
   readonly plan?: unknown;

@@ -4,11 +4,11 @@
  * While the node is catching up, nobody can log in. Without a majority that would lock administrators out, so the
  * stored users may then log in, but only to inspect and stop this node.
  */
-import type { CommandSpec } from "../spec.ts";
+import type { Described } from "../traits.ts";
 import { isAllowed } from "../traits.ts";
 
 export type UsersState = "confirmed" | "catching-up" | "no-majority";
 
-export function mayRun(state: UsersState, spec: CommandSpec): boolean {
+export function mayRun(state: UsersState, spec: Described): boolean {
   return state === "confirmed" || isAllowed(spec, state);
 }
