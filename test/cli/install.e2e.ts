@@ -23,7 +23,6 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import * as assert from "uvu/assert";
 import { VERSION } from "../../src/config/version.ts";
 import { runManual, runTypeScript, VITEST } from "../sdk/manual.ts";
-import { TOOLCHAINS } from "../sdk/projects.ts";
 import { ManagedProcess } from "../support/managed-process.ts";
 import { withPaxlock } from "../support/paxlock-process.ts";
 import { freePortRange } from "../support/ports.ts";
@@ -166,5 +165,5 @@ suite(
       });
     });
   },
-  { timeoutMs: INSTALL_MS, needs: TOOLCHAINS },
+  { timeoutMs: INSTALL_MS },
 );

@@ -1,4 +1,4 @@
-/** Checks the rules of `docs/writing-a-client.md` for the files in `docs/examples`, the TypeScript client and the CLI. */
+/** Checks the rules of `docs/writing-a-client.md` for the clients in `src/sdk`, the TypeScript client and the CLI. */
 // runner: release
 // runner: timed-light (checks when leases are renewed and lost)
 // runner: online

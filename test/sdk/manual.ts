@@ -1,21 +1,15 @@
-/** Runs the examples of the language pages and `docs/testing.md` in a project that has installed the package. */
+/** Runs the examples of the language pages and `docs/testing.md`. */
 import { readFileSync, writeFileSync } from "node:fs";
-import { delimiter, join } from "node:path";
+import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
 import { readMarkdown } from "../tidy/markdown.ts";
-import { output, PROJECTS } from "./projects.ts";
+import { output } from "./projects.ts";
 
 /** The project must also have installed this package. */
 export const VITEST = "vitest@4.1.12";
 
 const modules = fileURLToPath(new URL("../../node_modules/", import.meta.url));
-const PROGRAMS = [
-  ["python", "main.py"],
-  ["python", "main_async.py"],
-  ["go", "main.go"],
-  ["java", "Main.java"],
-] as const;
 
 /** Compiles a `.mts` file with strict types, runs it and returns its output. */
 export async function runTypeScript(cwd: string, file: string): Promise<string> {
@@ -26,36 +20,41 @@ export async function runTypeScript(cwd: string, file: string): Promise<string> 
   return output({ command: process.execPath, args: [file.replace(".mts", ".mjs")], cwd });
 }
 
-/** `port` and the next port belong to a running cluster. */
-export async function runManual(cwd: string, port: number): Promise<void> {
-  const docs = join(cwd, "node_modules/paxlock/docs");
-  const names = ["python.md", "go.md", "java.md", "testing.md"]
-    .flatMap((page) => readMarkdown(readFileSync(join(docs, page), "utf8")).blocks)
+const EXAMPLES = {
+  node: ["example.mts", "lock.test.mjs"],
+  python: ["main.py", "main_async.py", "test_lock.py"],
+  go: ["main.go", "lock_test.go"],
+  java: ["Main.java"],
+};
+
+/** Writes the examples of a language to `directory`. `port` replaces the ports of the nodes. */
+export function writeExamples(
+  language: keyof typeof EXAMPLES,
+  directory: string,
+  port: number,
+): void {
+  const examples = ["python.md", "go.md", "java.md", "testing.md"]
+    .flatMap(
+      (page) =>
+        readMarkdown(readFileSync(new URL(`../../docs/${page}`, import.meta.url), "utf8")).blocks,
+    )
     .filter(({ remarks }) => remarks.get("not run") === "test/sdk/manual.ts runs it")
-    .map(({ text }) => {
-      const [, name = ""] = /^\S+ (\S+)\n/.exec(text) ?? [];
-      const ported = text.replace(/\b63(79|80)\b/g, (old) => String(port + Number(old) - 6379));
-      writeFileSync(join(cwd, name), ported);
-      return name;
-    });
-  const tests = ["example.mts", "lock.test.mjs", "test_lock.py", "lock_test.go"];
+    .map(({ text }) => ({ text, name: /^\S+ (\S+)\n/.exec(text)?.[1] ?? "" }));
   assert.equal(
-    names,
-    [...PROGRAMS.map(([, main]) => main), ...tests],
+    examples.map(({ name }) => name).sort(),
+    Object.values(EXAMPLES).flat().sort(),
     "every block that names this file is run",
   );
-
-  const env: NodeJS.ProcessEnv = {};
-  for (const [language, main] of PROGRAMS) {
-    const program = await PROJECTS[language](cwd, join(docs, "examples"), main);
-    assert.match(await output(program), /^fencing token \d+\n$/, main);
-    Object.assign(env, program.env);
+  for (const { name, text } of examples) {
+    if (EXAMPLES[language].includes(name))
+      writeFileSync(join(directory, name), text.replace(/\b63(79|80)\b/g, String(port)));
   }
+}
 
-  env["PATH"] = `${join(cwd, "node_modules/.bin")}${delimiter}${process.env["PATH"] ?? ""}`;
-  const run = async (command: string, ...args: string[]) => output({ command, args, cwd, env });
+/** Runs the examples for Node.js in a project that has installed the npm package. */
+export async function runManual(cwd: string, port: number): Promise<void> {
+  writeExamples("node", cwd, port);
   assert.match(await runTypeScript(cwd, "example.mts"), /^(\d+) redis:\/\/127\.0\.0\.1:\1\n$/);
-  assert.match(await run("vitest", "run"), "1 passed");
-  assert.match(await run("python3", "-m", "pytest", "--basetemp=tmp", "test_lock.py"), "1 passed");
-  assert.match(await run("go", "test", "-vet=off", "-v", "."), "--- PASS: TestLock");
+  const command = join(cwd, "node_modules/.bin/vitest");
+  assert.match(await output({ command, args: ["run"], cwd }), "1 passed");
 }

@@ -1,4 +1,4 @@
-/** Sets up a user's Python, Go and Java projects, each with its file from `docs/examples` and a pinned Redis library. */
+/** Builds Python, Go and Java programs with pinned libraries. */
 import { createHash } from "node:crypto";
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync } from "node:fs";
 import { join } from "node:path";
@@ -9,10 +9,9 @@ import type { SpawnOptions } from "../support/managed-process.ts";
 export const TOOLCHAINS = ["python3", "pip3", "go", "java", "javac", "mvn"] as const;
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
-const here = join(root, "test/sdk");
 
 /** These programs are too short to benefit from the optimising compiler. */
-const JVM = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
+export const JVM = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
 
 /** Runs a program that must succeed, and returns its output. */
 export async function output(options: SpawnOptions): Promise<string> {
@@ -21,9 +20,14 @@ export async function output(options: SpawnOptions): Promise<string> {
   return program.stdout;
 }
 
-/** Installs the libraries that `manifest` pins, unless an earlier run has done so. Returns their directory. */
-async function libraries(manifest: string, install: (to: string) => SpawnOptions): Promise<string> {
-  const digest = createHash("sha256").update(readFileSync(manifest)).digest("hex").slice(0, 16);
+/** Returns a directory that `install` has filled. It is reused until one of the files in `inputs` changes. */
+export async function cached(
+  inputs: readonly string[],
+  install: (to: string) => SpawnOptions,
+): Promise<string> {
+  const hash = createHash("sha256");
+  for (const path of inputs) hash.update(readFileSync(path));
+  const digest = hash.digest("hex").slice(0, 16);
   const directory = join(root, ".tmp", `libraries-${digest}`);
   if (existsSync(directory)) return directory;
   mkdirSync(join(root, ".tmp"), { recursive: true });
@@ -33,16 +37,22 @@ async function libraries(manifest: string, install: (to: string) => SpawnOptions
   return directory;
 }
 
-/** Returns the command that runs `main` with the libraries of a requirements file. */
+/** Installs the libraries of a requirements file, and returns their directory. */
+export async function pythonLibraries(manifest: string): Promise<string> {
+  return cached([manifest], (to) => ({
+    command: "python3",
+    args: ["-m", "pip", "install", "--quiet", "--target", to, "-r", manifest],
+  }));
+}
+
+/** Returns the command that runs `main` with the libraries of a requirements file, and with `wheels`. */
 export async function pythonProgram(
   cwd: string,
   manifest: string,
   main: string,
+  ...wheels: readonly string[]
 ): Promise<SpawnOptions> {
-  const PYTHONPATH = await libraries(manifest, (to) => ({
-    command: "python3",
-    args: ["-m", "pip", "install", "--quiet", "--target", to, "-r", manifest],
-  }));
+  const PYTHONPATH = [await pythonLibraries(manifest), ...wheels].join(":");
   return { command: "python3", args: [main], cwd, env: { ...process.env, PYTHONPATH } };
 }
 
@@ -58,12 +68,13 @@ export async function javaProgram(
   cwd: string,
   manifest: string,
   main: string,
+  ...moreJars: readonly string[]
 ): Promise<SpawnOptions> {
-  const jars = await libraries(manifest, (to) => ({
+  const jars = await cached([manifest], (to) => ({
     command: "mvn",
     args: ["-B", "-q", "-f", manifest, "dependency:copy-dependencies", `-DoutputDirectory=${to}`],
   }));
-  const classes = ["-cp", `.:${jars}/*`];
+  const classes = ["-cp", [".", `${jars}/*`, ...moreJars].join(":")];
   await output({
     command: "javac",
     args: [...JVM.map((flag) => `-J${flag}`), ...classes, main],
@@ -71,21 +82,3 @@ export async function javaProgram(
   });
   return { command: "java", args: [...JVM, ...classes, main.replace(".java", "")], cwd };
 }
-
-/** Each function takes the project's directory and that of the examples, and returns the command that runs `main`. */
-export const PROJECTS = {
-  async python(cwd: string, examples: string, main: string): Promise<SpawnOptions> {
-    cpSync(join(examples, "paxlock.py"), join(cwd, "paxlock.py"));
-    return pythonProgram(cwd, join(here, "python/requirements.txt"), main);
-  },
-
-  async go(cwd: string, examples: string, main: string): Promise<SpawnOptions> {
-    cpSync(join(examples, "paxlock.go"), join(cwd, "paxlock/paxlock.go"));
-    return goProgram(cwd, join(here, "go"), main);
-  },
-
-  async java(cwd: string, examples: string, main: string): Promise<SpawnOptions> {
-    cpSync(join(examples, "Paxlock.java"), join(cwd, "Paxlock.java"));
-    return javaProgram(cwd, join(here, "java/pom.xml"), main);
-  },
-};

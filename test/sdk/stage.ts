@@ -13,10 +13,10 @@ import type { Test } from "../support/suite.ts";
 import { untilWith } from "../support/until.ts";
 import { withPrograms, type Driver, type Job } from "./driver.ts";
 import { overlapping, type OverlappingTest } from "./overlap.ts";
-import { javaProgram, PROJECTS, pythonProgram } from "./projects.ts";
+import { buildJar, buildWheel } from "./packages.ts";
+import { javaProgram, output, pythonProgram } from "./projects.ts";
 
 const until = untilWith({ everyMs: 25 });
-const EXAMPLES = fileURLToPath(new URL("../../docs/examples", import.meta.url));
 export const LEASE_MS = { short: 3_000, faults: 6_000, manual: 10_000, long: 60_000 } as const;
 export const WAIT_MS = 120_000;
 
@@ -58,11 +58,28 @@ async function buildTypeScript(): Promise<SpawnOptions> {
   };
 }
 
+async function buildPython(requirements: string): Promise<SpawnOptions> {
+  const cwd = project("python");
+  return pythonProgram(cwd, join(cwd, requirements), "driver.py", await buildWheel());
+}
+
+async function buildGo(): Promise<SpawnOptions> {
+  const command = join(project("go"), "driver");
+  const cwd = fileURLToPath(new URL("go", import.meta.url));
+  await output({ command: "go", args: ["build", "-buildvcs=false", "-o", command], cwd });
+  return { command, args: [] };
+}
+
+async function buildJava(pom: string): Promise<SpawnOptions> {
+  const cwd = project("java");
+  return javaProgram(cwd, join(cwd, pom), "Driver.java", await buildJar());
+}
+
 async function buildLibraries(): Promise<Programs> {
   const [python, go, java, typescript] = await Promise.all([
-    PROJECTS.python(project("python"), EXAMPLES, "driver.py"),
-    PROJECTS.go(project("go"), EXAMPLES, "driver.go"),
-    PROJECTS.java(project("java"), EXAMPLES, "Driver.java"),
+    buildPython("requirements.txt"),
+    buildGo(),
+    buildJava("pom.xml"),
     buildTypeScript(),
   ]);
   return { python, asyncio: { ...python, args: ["async-driver.py"] }, go, java, typescript };
@@ -75,16 +92,9 @@ async function buildNodeClients(): Promise<Programs> {
 }
 
 async function buildOldest(): Promise<Programs> {
-  const [python, java] = [project("python"), project("java")];
-  cpSync(join(EXAMPLES, "paxlock.py"), join(python, "paxlock.py"));
-  cpSync(join(EXAMPLES, "Paxlock.java"), join(java, "Paxlock.java"));
   return {
-    "python-oldest": await pythonProgram(
-      python,
-      join(python, "requirements-oldest.txt"),
-      "driver.py",
-    ),
-    "java-oldest": await javaProgram(java, join(java, "pom-oldest.xml"), "Driver.java"),
+    "python-oldest": await buildPython("requirements-oldest.txt"),
+    "java-oldest": await buildJava("pom-oldest.xml"),
   };
 }
 

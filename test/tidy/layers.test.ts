@@ -82,7 +82,8 @@ suite(
     test("every folder of src has a row in the table of layers", () => {
       const rows = new Set(layers.map(({ folder }) => folder));
       const folders = readdirSync(join(root, "src"), { withFileTypes: true })
-        .filter((entry) => entry.isDirectory())
+        // `sdk` has no TypeScript.
+        .filter((entry) => entry.isDirectory() && entry.name !== "sdk")
         .map((entry) => entry.name);
 
       assert.equal(

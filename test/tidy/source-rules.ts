@@ -226,7 +226,8 @@ export const sourceRules: readonly SourceRule[] = [
   },
   {
     name: "files and folders are named in kebab-case",
-    applies: (path) => /^(src|test|bench)\//.test(path),
+    // The clients in `src/sdk` follow the conventions of their languages.
+    applies: (path) => /^(src(?!\/sdk\/)|test|bench)\//.test(path),
     check: ({ path }) =>
       /^(?:[a-z0-9]+(?:-[a-z0-9]+)*\/)+(?:[a-z0-9]+(?:-[a-z0-9]+)*(?:\.[a-z0-9]+)*|README\.md|Cargo\.(?:toml|lock)|[A-Z][A-Za-z0-9]*\.java)$/.test(
         path,

@@ -1,4 +1,4 @@
-// Runs the commands of ../driver.ts with docs/examples/paxlock.go.
+// Runs the commands of ../driver.ts with the Go client.
 package main
 
 import (
@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"example.com/app/paxlock"
 	"github.com/redis/go-redis/v9"
+	"paxlock"
 )
 
 func must[T any](value T, err error) T {

@@ -2,7 +2,12 @@ module example.com/app
 
 go 1.26.0
 
-require github.com/redis/go-redis/v9 v9.24.1
+replace paxlock => ../../../src/sdk/go
+
+require (
+	github.com/redis/go-redis/v9 v9.24.1
+	paxlock v0.0.0
+)
 
 require (
 	github.com/cespare/xxhash/v2 v2.3.0 // indirect

@@ -6,10 +6,11 @@ import java.util.Scanner;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.function.Consumer;
+import paxlock.Paxlock;
 import redis.clients.jedis.DefaultJedisClientConfig;
 import redis.clients.jedis.SslOptions;
 
-/** Runs the commands of ../driver.ts with docs/examples/Paxlock.java. */
+/** Runs the commands of ../driver.ts with the Java client. */
 public final class Driver {
   private record Job(Thread thread, BlockingQueue<String> inbox) {}
 

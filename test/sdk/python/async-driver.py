@@ -1,4 +1,4 @@
-"""Runs the commands of ../driver.ts with the asyncio interface of docs/examples/paxlock.py."""
+"""Runs the commands of ../driver.ts with the asyncio interface of the Python client."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Runs the commands of ../driver.ts with docs/examples/paxlock.py."""
+"""Runs the commands of ../driver.ts with the Python client."""
 
 import queue
 import sys

@@ -1,149 +1,38 @@
-"""A fair, renewed, exclusive Paxlock lock. Copy this file into your project.
-
-Needs Python 3.9 and redis-py 5. MIT licence. docs/writing-a-client.md explains the rules.
-"""
+"""One acquisition, from its request to its release. See docs/writing-a-client.md for the rules."""
 
 from __future__ import annotations
 
 import asyncio
 import itertools
 import math
-import os
 import queue
 import random
-import re
-import socket
 import threading
 import time
 import uuid
-from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from concurrent import futures
-from contextlib import asynccontextmanager, contextmanager, suppress
+from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import redis
-from redis import exceptions
 
-_NODE_FAILURE = re.compile(r"(TRYAGAIN|CLUSTERDOWN|UNKNOWN|MISCONF) ")
-_REPEATABLE = re.compile(r"STALE |QUOTA .* come back in")
-_BAD_CERTIFICATE = re.compile(r"\[SSL: \w*(CERTIFICATE|UNKNOWN_CA)")
+from ._errors import BAD_CERTIFICATE, REPEATABLE, LockLost, NotAcquired, Unavailable, is_node_failure
+from ._threads import in_thread
+
+if TYPE_CHECKING:
+    from ._client import Paxlock
+
 _ACQUIRE_TIME = 10  # Added to the wait. Outlasts a failover or a slow name lookup.
 _RELEASE_TIME = 5
 _WITHDRAW_TIME = 0.1  # After an error, a slower withdrawal continues in the background.
-_STEP_TIME = 20  # A connection that is silent for this long is closed.
 _LISTED = 10  # With many waiters, parsing longer lists of the queue would delay renewals.
 _LONGEST_WAIT = 24 * 3600  # A longer wait takes several requests.
 
 
-class NotAcquired(Exception):
-    """The lock did not become free in time."""
-
-
-class LockLost(Exception):
-    """Another process may hold the lock."""
-
-
-class Unavailable(Exception):
-    """No node could serve the request in time."""
-
-
-class Paxlock:
-    """A thread-safe client for one cluster. All times are in seconds."""
-
-    def __init__(self, urls: Sequence[str], *, ttl: float = 10, **options: Any) -> None:
-        """`ttl` is the lease. `options`, such as `ssl_ca_certs`, are passed to redis-py."""
-        if isinstance(urls, str) or not urls or not 1 <= ttl < math.inf:
-            raise ValueError("pass a list of redis:// URLs, and a ttl of at least 1 second")
-        self._ttl = ttl
-        self._patience = min(2, ttl / 5)  # Leaves a renewal time to try three nodes.
-        options.update(socket_timeout=_STEP_TIME, socket_connect_timeout=_STEP_TIME)
-        options.setdefault("redis_connect_func", _log_in)
-        # Waiting requests must not use up the connections that renewals need.
-        options.update(max_connections=2**31, protocol=2)
-        self._pools = [redis.ConnectionPool.from_url(url, **options) for url in urls]
-        for pool in self._pools:
-            verifies = pool.connection_kwargs.get("ssl_cert_reqs", "required") not in (None, "none", 0)
-            if verifies and pool.connection_class is redis.SSLConnection:
-                pool.connection_kwargs.setdefault("ssl_check_hostname", True)  # Off in redis-py 5.
-        # A failover to another database or tenant would find the lock free.
-        logins = [pool.connection_kwargs for pool in self._pools]
-        if len({(one.get("username"), one.get("db", 0)) for one in logins}) > 1:
-            raise ValueError("all URLs must have the same user and database")
-        self._current = 0
-
-    @contextmanager
-    def lock(self, key: str, *, wait: float = 0) -> Iterator[Lock]:
-        """Holds `key` during a `with` block, which raises LockLost at its end after a loss."""
-        lock, pid = Lock(self, key), os.getpid()
-        lock._acquire(wait)
-        try:
-            _in_thread(lock._watch_deadline)
-            yield lock
-        finally:
-            if os.getpid() == pid:  # A forked child must not release its parent's lock.
-                lock._release()
-        if lock.lost.is_set():
-            lock.check()
-
-    @asynccontextmanager
-    async def async_lock(self, key: str, *, wait: float = 0) -> AsyncIterator[Lock]:
-        """Holds `key` during an `async with` block. A loss cancels the block, which raises LockLost."""
-        lock = Lock(self, key)
-        await lock._acquire_async(wait)
-        task: Any = asyncio.current_task()
-        is_inside, interrupted, is_own_cancellation = True, False, False
-
-        def interrupt(_: object) -> None:
-            nonlocal interrupted
-            interrupted = is_inside and task.cancel()
-
-        try:
-            watch = asyncio.wrap_future(_in_thread(lock._watch_deadline))
-            watch.add_done_callback(interrupt)
-            try:
-                yield lock
-            finally:
-                is_inside = False
-                watch.cancel()
-                # Before Python 3.11, a task does not count its cancellations.
-                is_own_cancellation = interrupted and not (hasattr(task, "uncancel") and task.uncancel())
-        except asyncio.CancelledError:
-            if not is_own_cancellation:
-                raise
-        finally:
-            await asyncio.wrap_future(_in_thread(lock._release, must_run=True))
-        if lock.lost.is_set():
-            lock.check()
-
-    def close(self) -> None:
-        """Closes the connections. Release all locks first."""
-        for pool in self._pools:
-            pool.disconnect()
-
-    def _call(self, attempt: _Attempt, *args: Any) -> Any:
-        pool = self._pools[attempt.node]
-        connection = pool.get_connection(args[0]) if redis.VERSION < (5, 3) else pool.get_connection()
-        try:
-            if attempt.wait > 0:
-                connection.send_command("LOCK.SESSION")  # Keeps the queue position if this connection closes.
-                connection.read_response()
-                args += ("WAIT", math.ceil(attempt.wait * 1000))
-            connection.send_command(*args)
-            while attempt.wait > 0 and not connection.can_read(1):
-                if time.monotonic() > attempt.replaced + _STEP_TIME:
-                    raise redis.TimeoutError("the node did not reply")
-            return connection.read_response()
-        except BaseException as error:
-            if not _REPEATABLE.match(str(error)):
-                connection.disconnect()  # The next request must not receive this one's reply.
-            raise
-        finally:
-            pool.release(connection)
-
-
 @dataclass
-class _Attempt:
+class Attempt:
     node: int
     wait: float = 0
     is_retry: bool = False
@@ -203,7 +92,7 @@ class Lock:
                     while not is_fresh and self._renew(limit):
                         is_fresh = self._deadline > time.monotonic()  # A reply can outlast its lease.
                     if is_fresh:
-                        _in_thread(self._keep_renewing)
+                        in_thread(self._keep_renewing)
                         return
                 if time.monotonic() >= end:
                     raise NotAcquired(f"{self.key} was not free within {wait} s")
@@ -212,12 +101,12 @@ class Lock:
             is_refused = isinstance(error, NotAcquired)
             if self._number > 1 or not is_refused:  # Only a single refused attempt leaves no doubt.
                 limit = time.monotonic() + _RELEASE_TIME
-                withdrawal = _in_thread(self._send, limit, "LOCK.RELEASE", "WITHDRAW", must_run=True)
+                withdrawal = in_thread(self._send, limit, "LOCK.RELEASE", "WITHDRAW", must_run=True)
                 futures.wait([withdrawal], _RELEASE_TIME if is_refused else _WITHDRAW_TIME)
             raise
 
     async def _acquire_async(self, wait: float) -> None:
-        acquisition = _in_thread(self._acquire, wait)
+        acquisition = in_thread(self._acquire, wait)
 
         def undo() -> None:
             if acquisition.exception() is None:  # The grant came before the cancellation.
@@ -228,7 +117,7 @@ class Lock:
         except asyncio.CancelledError:
             self._end("the request was cancelled", is_loss=False)
             with suppress(asyncio.TimeoutError, redis.RedisError):
-                await asyncio.wait_for(asyncio.wrap_future(_in_thread(undo)), _WITHDRAW_TIME)
+                await asyncio.wait_for(asyncio.wrap_future(in_thread(undo)), _WITHDRAW_TIME)
             raise
 
     def _accept(self, reply: Sequence[Any], sent: float) -> None:
@@ -263,9 +152,7 @@ class Lock:
                 self._reason = "the lock was broken or has expired"
                 self.lost.set()
 
-    def _send(
-        self, limit: float, command: str, *rest: Any, wait_until: float = -math.inf
-    ) -> tuple[Any, float, bool]:
+    def _send(self, limit: float, command: str, *rest: Any, wait_until: float = -math.inf) -> tuple[Any, float, bool]:
         """Returns the first reply to any attempt, that attempt's send time, and whether it was a retry.
 
         An attempt that fails or is silent starts another at the next node. A silent one may still succeed.
@@ -277,17 +164,17 @@ class Lock:
         events: queue.SimpleQueue[tuple[Any, futures.Future[Any] | str]] = queue.SimpleQueue()
         self._wake = lambda: events.put((None, "ended"))
 
-        def start(node: int) -> _Attempt:
-            new = _Attempt(node, min(wait_until - time.monotonic(), _LONGEST_WAIT), started > 0)
+        def start(node: int) -> Attempt:
+            new = Attempt(node, min(wait_until - time.monotonic(), _LONGEST_WAIT), started > 0)
             with self._mutex:
                 number = self._number = self._number + 1
-            call = _in_thread(client._call, new, *args, number, must_run=new.wait <= 0)
+            call = in_thread(client._call, new, *args, number, must_run=new.wait <= 0)
             call.add_done_callback(lambda _: events.put((new, call)))
             if new.wait > 0:
-                _in_thread(self._probe, new, call, lambda report: events.put((new, report)))
+                in_thread(self._probe, new, call, lambda report: events.put((new, report)))
             return new
 
-        latest, leave_node, due, patience = _Attempt(client._current), False, -math.inf, 0.0
+        latest, leave_node, due, patience = Attempt(client._current), False, -math.inf, 0.0
         started = unanswered = 0
         untrusted: set[int] = set()
         error: BaseException | None = None
@@ -311,26 +198,26 @@ class Lock:
                         due, leave_node = (now + patience, True) if result == "queued" else (now, False)
                     continue
                 unanswered -= 1
-                if result.exception() is None:
+                if (failure := result.exception()) is None:
                     if result.result() is None and attempt is not latest and now < wait_until:
                         continue  # A later attempt has taken over the queue position.
                     client._current = attempt.node
                     return result.result(), attempt.sent, attempt.is_retry
-                error = result.exception()
-                if not _is_node_failure(error) and not _REPEATABLE.match(str(error)):
+                error = failure
+                if not is_node_failure(error) and not REPEATABLE.match(str(error)):
                     raise error
-                if self.token == 0 and _BAD_CERTIFICATE.search(str(error)):  # A holder keeps trying.
+                if self.token == 0 and BAD_CERTIFICATE.search(str(error)):  # A holder keeps trying.
                     untrusted.add(attempt.node)
                     if len(untrusted) == nodes:
                         break
                 if attempt is latest:
-                    latest.replaced, leave_node = now, _is_node_failure(error)
+                    latest.replaced, leave_node = now, is_node_failure(error)
                     due = now + random.uniform(0, min(0.02 * started, 0.25))
         finally:
             latest.replaced = time.monotonic()
         raise Unavailable(f"{command} {self.key}: {error or 'no reply'}") from error
 
-    def _probe(self, attempt: _Attempt, call: futures.Future[Any], report: Callable[[str], None]) -> None:
+    def _probe(self, attempt: Attempt, call: futures.Future[Any], report: Callable[[str], None]) -> None:
         """Confirms a wait until it is in doubt. A frozen node and a dropped connection cause no error."""
         client = self._client
         for count in itertools.count(1):
@@ -340,54 +227,14 @@ class Lock:
             is_unknown = False
             try:
                 if count % 5 == 0:
-                    waiters = client._call(_Attempt(attempt.node), "LOCK.QUEUE", self.key, "COUNT", _LISTED)
+                    waiters = client._call(Attempt(attempt.node), "LOCK.QUEUE", self.key, "COUNT", _LISTED)
                     is_unknown = self._owner not in str(waiters)
                     if is_unknown and len(waiters) < _LISTED:
                         return
-                elif client._call(_Attempt(attempt.node), "LOCK.TOKEN", self.key, "OWNER", self._owner):
+                elif client._call(Attempt(attempt.node), "LOCK.TOKEN", self.key, "OWNER", self._owner):
                     return
             except redis.RedisError as error:
-                if _is_node_failure(error):
+                if is_node_failure(error):
                     return
                 is_unknown = True
             report("repeat" if is_unknown and time.monotonic() > attempt.sent + 60 else "queued")
-
-
-def _log_in(connection: Any) -> None:
-    connection.on_connect()
-    if not connection.client_name:
-        with suppress(redis.ResponseError):  # The user may lack the permission.
-            name = re.sub("[^!-~]", "_", f"{socket.gethostname()}:{os.getpid()}")
-            connection.send_command("CLIENT", "SETNAME", name)
-            connection.read_response()
-
-
-def _in_thread(function: Callable[..., Any], *args: Any, must_run: bool = False) -> futures.Future[Any]:
-    """Starts a thread, because in a limited pool the waiters would block renewals and releases.
-
-    With `must_run`, uses the caller's thread if no other can start, as during interpreter shutdown.
-    """
-    result: futures.Future[Any] = futures.Future()
-    result.set_running_or_notify_cancel()
-
-    def run() -> None:
-        try:
-            result.set_result(function(*args))
-        except Exception as error:
-            result.set_exception(error)
-
-    try:
-        threading.Thread(target=run, name="paxlock", daemon=True).start()
-    except RuntimeError:
-        if not must_run:
-            raise
-        run()
-    return result
-
-
-def _is_node_failure(error: BaseException | None) -> bool:
-    if isinstance(error, (redis.ConnectionError, redis.TimeoutError)):
-        return not isinstance(error, redis.AuthenticationError)
-    # redis-py removes the code from the message of the errors that it knows.
-    known = isinstance(error, (exceptions.TryAgainError, exceptions.ClusterDownError))
-    return known or _NODE_FAILURE.match(str(error)) is not None

@@ -1,0 +1,35 @@
+package paxlock;
+
+import java.security.cert.CertificateException;
+import java.util.regex.Pattern;
+import redis.clients.jedis.exceptions.JedisConnectionException;
+
+/** Decides which errors are retried. */
+final class Failures {
+  private static final Pattern NODE_FAILURE =
+      Pattern.compile("(TRYAGAIN|CLUSTERDOWN|UNKNOWN|MISCONF|LOADING|ERR max number) ");
+  private static final Pattern REPEATABLE = Pattern.compile("(STALE|QUOTA .* come back) ");
+  private static final Pattern CERTIFICATE_ALERT =
+      Pattern.compile(".*fatal alert: \\w*(certificate|unknown_ca)");
+
+  private Failures() {}
+
+  static boolean isRepeatable(RuntimeException error) {
+    return matches(REPEATABLE, error);
+  }
+
+  static boolean isNodeFailure(RuntimeException error) {
+    return error instanceof JedisConnectionException || matches(NODE_FAILURE, error);
+  }
+
+  static boolean isBadCertificate(Throwable error) {
+    if (error == null) return false;
+    return error instanceof CertificateException
+        || matches(CERTIFICATE_ALERT, error)
+        || isBadCertificate(error.getCause());
+  }
+
+  private static boolean matches(Pattern pattern, Throwable error) {
+    return pattern.matcher("" + error.getMessage()).lookingAt();
+  }
+}

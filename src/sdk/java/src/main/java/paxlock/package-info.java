@@ -1,0 +1,2 @@
+/** The client of the Paxlock lock server. Start with {@link paxlock.Paxlock}. */
+package paxlock;
