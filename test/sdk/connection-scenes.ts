@@ -158,6 +158,24 @@ export function connectionScenes(test: Test, clients: Clients): void {
     },
   );
 
+  throughRelays(
+    "a full quota is reported without a retry",
+    async ({ driver, key, node }, relay) => {
+      const admin = await node.client();
+      await taken(admin, "TENANT", "SET", key, "LOCKS", 1);
+      await taken(admin, "ACL", "SETUSER", key, "on", ">x", "~*", "&*", "+@all", `tenant=${key}`);
+      const acquire = driver.client(LEASE_MS.long, [relay.url.replace("//", `//${key}:x@`)]);
+      const holder = acquire("first");
+      await holder.token();
+      assert.match(await acquire("second").until("ended"), "limit LOCKS", key);
+      await takeTurns([holder]);
+
+      // A single retry would get the lock.
+      relay.errors = ["QUOTA too many locks; come back when one is free"];
+      assert.match(await acquire("third").until("ended"), "too many locks", key);
+    },
+  );
+
   scene(
     "a lock names its holder's host and process, unless the user may not set a name",
     async ({ driver, key, node, urls }) => {

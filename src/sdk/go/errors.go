@@ -20,7 +20,7 @@ var (
 	errOverdue = fmt.Errorf("%w: the lease could not be renewed in time", ErrLost)
 
 	nodeFailure    = regexp.MustCompile(`^(TRYAGAIN|CLUSTERDOWN|UNKNOWN|MISCONF|LOADING|ERR max number) `)
-	repeatable     = regexp.MustCompile(`^(STALE|QUOTA .* come back) `)
+	repeatable     = regexp.MustCompile(`^(STALE |QUOTA .* come back in \d+ ms$)`)
 	badCertificate = regexp.MustCompile(`x509: |tls: .*certificate`)
 )
 

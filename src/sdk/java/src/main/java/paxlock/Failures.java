@@ -8,7 +8,7 @@ import redis.clients.jedis.exceptions.JedisConnectionException;
 final class Failures {
   private static final Pattern NODE_FAILURE =
       Pattern.compile("(TRYAGAIN|CLUSTERDOWN|UNKNOWN|MISCONF|LOADING|ERR max number) ");
-  private static final Pattern REPEATABLE = Pattern.compile("(STALE|QUOTA .* come back) ");
+  private static final Pattern REPEATABLE = Pattern.compile("STALE |QUOTA .* come back in \\d+ ms$");
   private static final Pattern CERTIFICATE_ALERT =
       Pattern.compile(".*fatal alert: \\w*(certificate|unknown_ca)");
 
