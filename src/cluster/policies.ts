@@ -14,6 +14,7 @@ import { MembershipPolicy } from "./members/membership-policy.ts";
 import { RosterPolicy } from "./members/roster-policy.ts";
 import { FastestMajority } from "./placement/fastest-majority.ts";
 import { PlacementPolicy } from "./placement/placement-policy.ts";
+import { QuotaPolicy } from "./quota-policy.ts";
 import { SplitPolicy } from "./split/split-policy.ts";
 import { TokenPolicy } from "./token-policy.ts";
 
@@ -55,6 +56,7 @@ export class Policies {
       this.drains,
       new CounterMarks(context, ask),
       new RestoreGate(context, this.levels),
+      new QuotaPolicy(context),
       new FastestMajority(context),
       new MembershipPolicy(context, this.leadership),
       this.preference,

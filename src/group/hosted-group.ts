@@ -2,6 +2,7 @@
 import type { OutboxView } from "../base/history-sink.ts";
 import type { GroupId, Millis, NodeId, LogIndex, WallMillis } from "../base/ids.ts";
 import type { SnapshotView } from "../base/ports.ts";
+import type { QuotaAmounts } from "../machine/keyspace/tenant-bounds.ts";
 import type { PlaceViews } from "../machine/locks/lock-views.ts";
 import type { Role } from "../paxos/effects.ts";
 import type { MemberChange } from "../paxos/members.ts";
@@ -70,6 +71,8 @@ export interface HostedGroup {
   openEntry(): void;
   /** Returns the encoded data of the slots that are being moved out of the group; see `OwnershipFacts.outgoing`. */
   outgoingPacket(): string;
+  /** Returns a tenant's usage in the other groups, as this group's log has recorded it. */
+  usageElsewhere(db: number): QuotaAmounts;
   /** Writes a checkpoint soon, unless the last one has every applied entry. */
   requestCheckpoint(): void;
   /** Returns null unless a durable checkpoint includes log index `index`. See `Storage.openSnapshot`. */

@@ -25,6 +25,7 @@ const NAMES = [
   "member-directories",
   "receipt-horizons",
   "step-limit",
+  "tenant-usage",
 ] as const;
 
 export type DocumentName = (typeof NAMES)[number];

@@ -52,6 +52,11 @@ export function tenantHasLocks({ name, locks, groups }: Bound<"locks">): ErrorRe
   );
 }
 
+export function countingKeys({ text }: ErrorReply): ErrorReply {
+  const note = "LOCKS counts keys of any type, and free locks with options";
+  return limitReply(text.replace("; come back when", `; ${note}$&`));
+}
+
 export function tenantHasWaiters({ name, waiters, groups }: Bound<"waiters">): ErrorReply {
   return limitReply(
     `QUOTA ${waiters} requests of tenant ${name} wait, ${allowedBy("WAITERS", groups)}; come back when one has ended`,
@@ -64,7 +69,7 @@ export function tenantHasBytes({ name, bytes, groups }: Bound<"bytes">): ErrorRe
   );
 }
 
-/** Describes a tenant's limit for an error message. With several groups, each enforces only its share of the limit. */
+/** Describes a tenant's limit for an error message. Below `pooledQuotas`, each group enforces a fixed share. */
 function allowedBy(limit: string, groups: number): string {
   return groups === 1
     ? `all that its limit ${limit} allows`

@@ -112,7 +112,8 @@ export class Executor implements OperationHost {
       ? null
       : this.#engine.compile(sha, body, this.keyspace.level, this.keyspace.work);
     if (error !== null) return error;
-    return this.#scripts.addLoaded(sha, body, tenant) ? sha : TOO_MANY_SCRIPTS;
+    const mayEvict = tenant !== COMMON || this.keyspace.level >= FEATURES.releaseReserve;
+    return this.#scripts.addLoaded(sha, body, tenant, mayEvict) ? sha : TOO_MANY_SCRIPTS;
   }
 
   scanState(cursor: number): readonly number[] {
@@ -279,21 +280,22 @@ export class Executor implements OperationHost {
   }
 
   /**
-   * Rolls back a script or transaction that was aborted, or whose final TTLs exceed the LEASE limit. `rejected` builds
+   * Rolls back a script or transaction that was aborted, or whose net effect exceeds a limit. `rejected` builds
    * the reply for the latter. As in Redis, a script that fails with an error of its own keeps its writes.
    */
   #keepOrUndo(outcome: ScriptOutcome, rejected: (error: ErrorReply) => ErrorReply): Reply {
-    const { undo, leaseLimit } = this.keyspace;
-    const error = outcome.kind === "aborted" ? null : leaseLimit.checkAtEnd();
-    if (outcome.kind === "aborted" || error !== null) {
+    const { undo, leaseLimit, limits } = this.keyspace;
+    const leaseError = outcome.kind === "aborted" ? null : leaseLimit.checkAtEnd();
+    const usageError = outcome.kind === "aborted" ? null : limits.checkAtEnd(leaseError === null);
+    if (outcome.kind === "aborted" || leaseError !== null || usageError !== null) {
       undo.rollBack();
       this.messages.undo();
     } else {
       undo.keep();
     }
-    const reply = error === null ? outcome.reply : rejected(leaseLimit.afterRejection(error));
+    const error = usageError ?? (leaseError && leaseLimit.afterRejection(leaseError));
     leaseLimit.forget();
-    return reply;
+    return error === null ? outcome.reply : rejected(error);
   }
 }
 

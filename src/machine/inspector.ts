@@ -1,4 +1,5 @@
 /** Read access to a machine's state for its own node: statistics, routing, cleanup and deadlock detection. */
+import { FEATURES } from "./feature-level.ts";
 import type { OutboxView } from "../base/history-sink.ts";
 import type { Millis, NodeId } from "../base/ids.ts";
 import type { KeySlot, KeySlots } from "../base/key-slots.ts";
@@ -21,6 +22,8 @@ import type { OwnerVisitor, WaiterVisitor } from "./locks/deadlocks/wait-parties
 import { visitFronts, visitWaiting } from "./locks/deadlocks/wait-parties.ts";
 import type { MachineState } from "./machine-state.ts";
 import type { Ownership } from "./moves/ownership.ts";
+import type { QuotaAmounts } from "./keyspace/tenant-bounds.ts";
+import { isTenantDatabase } from "./namespace.ts";
 import type { CounterFloor } from "./restore/fields.ts";
 import type { RestoreState } from "./restore/restore-state.ts";
 import { isUnused } from "./restore/steps.ts";
@@ -29,7 +32,7 @@ import { findTenant, tenantNames } from "./tenants.ts";
 import type { UserRecord } from "./users.ts";
 import { findUser, userNames } from "./users.ts";
 
-/** The statistics of one database. Expired keys count until a log entry removes them. */
+/** The statistics of one database. They include a tenant's lock options, and expired keys that are not removed yet. */
 export interface DatabaseCounts {
   readonly keys: number;
   readonly withDeadline: number;
@@ -90,13 +93,21 @@ export class Inspector {
   counts(db: number): DatabaseCounts {
     const { size, withDeadline, deadlineSumMs, bytes } =
       this.#keyspace.databaseIfInUse(db) ?? EMPTY_DATABASE;
+    const { level, locks } = this.#keyspace;
+    const showsOptions = isTenantDatabase(db) && level >= FEATURES.pooledQuotas;
+    const options = showsOptions ? locks.optionUsage.of(db) : null;
     return {
-      keys: size,
+      keys: size + (options?.keys ?? 0),
       withDeadline,
       deadlineSumMs,
-      bytes,
+      bytes: bytes + (options?.bytes ?? 0),
       waiters: this.#keyspace.waitersIn(db),
     };
+  }
+
+  /** Returns a tenant's usage in the other groups, as this group's log has recorded it. */
+  usageElsewhere(db: number): QuotaAmounts {
+    return this.#keyspace.quotas.elsewhere(db);
   }
 
   /** Returns an index of a database's keys by hash slot, for the Cluster port. */

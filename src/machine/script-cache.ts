@@ -1,13 +1,10 @@
 /**
  * A group's script cache. It is replicated, so that EVALSHA still works after a failover.
  *
- * Scripts added by SCRIPT LOAD are never evicted; the command fails when the cache is full. Scripts added by
- * EVAL are evicted oldest first. Evicting the least recently used script instead would turn every EVALSHA
- * into a write.
+ * Scripts from SCRIPT LOAD and from EVAL have separate limits. Both are evicted oldest first, and clients send
+ * them again after NOSCRIPT. Evicting the least recently used script instead would turn every EVALSHA into a write.
  *
- * Each tenant has its own partition of the cache, which other clients cannot fill. Tenants may not run SCRIPT
- * FLUSH, so a full partition also evicts loaded scripts, and clients reload them after NOSCRIPT. EVALSHA
- * searches all partitions.
+ * Each tenant has its own partition of the cache, which other clients cannot fill. EVALSHA searches all partitions.
  */
 import { present } from "../base/assert.ts";
 import {
@@ -144,13 +141,13 @@ export class ScriptCache {
     this.#add({ row: this.#rows.take(), sha, body, owner, loaded: false, stored: false });
   }
 
-  /** Caches a script from SCRIPT LOAD. Returns false if the common partition is full. */
-  addLoaded(sha: string, body: string, owner: number): boolean {
+  /** Caches a script from SCRIPT LOAD. Returns false if the partition is full and `mayEvict` is false. */
+  addLoaded(sha: string, body: string, owner: number, mayEvict: boolean): boolean {
     const { evaluated, loaded } = this.#poolsOf(owner);
     if (loaded.scripts.has(sha)) return true;
     const isFull =
       loaded.scripts.size >= loaded.countMax || loaded.bytes + body.length > loaded.bytesMax;
-    if (isFull && owner === COMMON) return false;
+    if (isFull && !mayEvict) return false;
     const known = evaluated.scripts.get(sha);
     if (known !== undefined) this.#remove(known);
     this.#add({ row: this.#rows.take(), sha, body, owner, loaded: true, stored: false });

@@ -19,6 +19,31 @@ const LARGEST_BYTES = KEY_BYTES_MAX + VALUE_BYTES_MAX + ITEM_OVERHEAD_BYTES;
  */
 const LOADED_HEAP_SHARE = 1.5 * STATE_HEAP_SHARE;
 
+/** The keys by which releases may exceed even the smallest limit. */
+export const RELEASE_RESERVE_KEYS = 1_024;
+
+/** The reserve for releases lies above the one for field TTLs, which acquisitions can use up. */
+export const RESERVES_BYTES = FIELD_LEASE_RESERVE_BYTES + 512 * RELEASE_RESERVE_KEYS;
+
+/** Two copies of the state must still fit in the heap, see `STATE_HEAP_SHARE`. */
+const MEMORY_RESERVE_FACTOR = 1.125;
+
+/** A list that replaces a lock can be 40% larger, and some libraries never delete it. */
+const TENANT_RESERVE_FACTOR = 1.5;
+
+/** Returns the size that renewals and releases may reach under a memory limit. */
+export function memoryCeiling(bytesMax: number): number {
+  return MEMORY_RESERVE_FACTOR * (bytesMax + RESERVES_BYTES);
+}
+
+/** Returns the usage that releases may reach under a tenant's LOCKS and BYTES. */
+export function tenantCeiling(keys: number, bytes: number): { keys: number; bytes: number } {
+  return {
+    keys: TENANT_RESERVE_FACTOR * keys + RELEASE_RESERVE_KEYS,
+    bytes: TENANT_RESERVE_FACTOR * bytes + RESERVES_BYTES,
+  };
+}
+
 /** The memory of a process. */
 export interface MemoryLimits {
   /** The heap limit of V8, without the excess of a large young generation. */
@@ -75,7 +100,10 @@ export function movedGroupBytesMax(
   own: number,
   node: { readonly bytes: number; readonly bytesMax: number; readonly groups: number },
 ): number {
-  // A limit that follows the usage would otherwise grant the reserve for field TTLs again and again.
+  // A limit that follows the usage would otherwise grant the reserves again and again.
+  if (node.bytes > memoryCeiling(node.bytesMax)) {
+    return Math.max(Math.floor(own / MEMORY_RESERVE_FACTOR) - RESERVES_BYTES, LARGEST_BYTES);
+  }
   if (node.bytes > node.bytesMax + FIELD_LEASE_RESERVE_BYTES) {
     return Math.max(own - FIELD_LEASE_RESERVE_BYTES, LARGEST_BYTES);
   }

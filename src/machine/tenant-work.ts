@@ -68,7 +68,7 @@ export class TenantWork {
     request: { readonly operation: Operation; readonly sent: Operation },
     execute: () => Reply,
   ): Reply {
-    const { level, reading, nowMs, work, limits } = this.#keyspace;
+    const { level, reading, nowMs, work, quotas } = this.#keyspace;
     if (level < FEATURES.restrictedScripts) return this.#legacy.run(db, request, execute);
     const { operation } = request;
     if (operation.kind !== "eval" && operation.kind !== "transaction") return execute();
@@ -81,7 +81,7 @@ export class TenantWork {
       const { isCutShort } = work;
       const needsMore = work.end() >= RESTRICTED_SCRIPT_STEPS || isCutShort;
       return needsMore && isError(reply)
-        ? scriptRestricted(limits.ofTenant(db)?.name ?? "", leftMs)
+        ? scriptRestricted(quotas.boundsOf(db)?.name ?? "", leftMs)
         : reply;
     }
     work.forgetRunOut();

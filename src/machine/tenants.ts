@@ -66,6 +66,7 @@ export function adoptTenant(keyspace: Keyspace, name: string, record: TenantReco
     if (other !== name && databaseOf(known) === db) removeTenant(keyspace, other);
   }
   if (findTenant(keyspace, name)?.get("emptied") !== id) clearDatabase(keyspace, db);
+  keyspace.quotas.limitsChanged(db);
   writeTenant(keyspace, name, new Map([...record, ["emptied", id]]));
 }
 
@@ -84,6 +85,7 @@ export function forgetTenant(keyspace: Keyspace, name: string): void {
 export function clearDatabase(keyspace: Keyspace, db: number): void {
   const { locks } = keyspace;
   keyspace.flush(db);
+  keyspace.quotas.forget(db);
   for (const { rows } of [locks.waiters, locks.elements.waiters]) {
     const waiters: Waiter[] = [];
     rows.visitAfter(0, (waiter) => {

@@ -24,6 +24,7 @@ import type { ReplySink } from "../group/request.ts";
 import type { GroupSummary } from "../group/summary.ts";
 import type { Entry } from "../machine/entry.ts";
 import { NO_ORIGINS } from "../machine/entry.ts";
+import type { QuotaAmounts } from "../machine/keyspace/tenant-bounds.ts";
 import type { PlaceViews } from "../machine/locks/lock-views.ts";
 import type { Machine } from "../machine/machine.ts";
 import type { Operation } from "../machine/operation.ts";
@@ -333,6 +334,10 @@ export class GroupReplica implements ReplicaPort, GroupState {
 
   get places(): PlaceViews {
     return this.#machine.inspect.places;
+  }
+
+  usageElsewhere(db: number): QuotaAmounts {
+    return this.#machine.inspect.usageElsewhere(db);
   }
 
   outgoingPacket(): string {

@@ -10,6 +10,7 @@ import { runPaxlock } from "../support/paxlock-process.ts";
 import type { RespClient } from "../support/resp-client.ts";
 import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
+import { until } from "../support/until.ts";
 
 const RATE = 200;
 const MEASURED_MS = 10_000;
@@ -190,21 +191,27 @@ suite(
       });
     });
 
-    test("a tenant's limits hold over all nodes, and every group has its share", async () => {
+    test("a tenant's limits hold over all nodes, and one group may use all of them", async () => {
       await withPaxlockCluster({ args: ["--groups", "4"] }, async (cluster) => {
         const clients = await tenant(cluster, "orders", ["LOCKS", 40]);
         let taken = 0;
         for (let index = 0; index < 200; index += 1) {
-          const reply = await clients[index % 3]?.call("SET", `lock-${index}`, "me", "NX");
+          const reply = await clients[index % 3]?.call("SET", `{lock}-${index}`, "me", "NX");
           if (reply === "OK") taken += 1;
           else
             assert.match(
               JSON.stringify(reply),
-              /QUOTA tenant orders holds 10 locks, its share of the limit LOCKS in one of 4 groups;/,
+              /QUOTA tenant orders holds 40 locks, all that its limit LOCKS allows;/,
               JSON.stringify(reply),
             );
         }
         assert.is(taken, 40);
+        for (const key of ["a", "b", "c", "d"]) {
+          await until(`${key} is refused`, async () => {
+            await clients[0]?.call("SET", key, "me");
+            return (await clients[0]?.call("DEL", key)) === 0;
+          });
+        }
         const admin = await cluster.node(2).client();
         // A node reports its applied state, which may briefly lag behind another node's replies.
         const used = async (): Promise<string> =>

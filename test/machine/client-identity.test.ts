@@ -199,11 +199,17 @@ suite("machine/client-identity", (test) => {
       fc.property(
         fc.array(write, { minLength: 15 }),
         fc.integer({ min: 700, max: 4_000 }),
-        (writes, stateBytesMax) => {
-          const [rig, disk] = [new LockRig({ stateBytesMax }), new Disk()];
+        fc.constantFrom(FEATURES.releaseReserve - 1, FEATURES.releaseReserve),
+        (writes, stateBytesMax, level) => {
+          const [rig, disk] = [new LockRig({ stateBytesMax, level }), new Disk()];
           for (const [client, operation, isSaved] of writes) {
+            const bytesMax = Math.max(stateBytesMax, rig.machine.inspect.stateBytes);
             rig.pass(1).from(client, operation);
-            assert.ok(rig.machine.inspect.stateBytes <= stateBytesMax);
+            // A script may be a release, and a shared request may be a downgrade.
+            const hasReserve =
+              level === FEATURES.releaseReserve &&
+              ["eval", "lock-acquire"].includes(operation.kind);
+            if (!hasReserve) assert.ok(rig.machine.inspect.stateBytes <= bytesMax);
             if (isSaved) disk.write(rig.machine);
           }
           disk.write(rig.machine);

@@ -286,8 +286,8 @@ suite("machine/scripts", (test) => {
     assert.ok(has(script(1)));
   });
 
-  test("SCRIPT LOAD pins a script that EVAL cached, and rejects scripts beyond its limit", () => {
-    const rig = new Rig();
+  test("SCRIPT LOAD pins a script that EVAL cached, and in an older log rejects scripts beyond its limit", () => {
+    const rig = new Rig({ level: FEATURES.releaseReserve - 1 });
     rig.apply(script(0));
     assert.is(rig.apply(load(script(0))), script(0).sha);
     for (let number = 1; number < LOADED_SCRIPTS_MAX; number += 1) rig.apply(load(script(number)));
@@ -303,8 +303,20 @@ suite("machine/scripts", (test) => {
     assert.is(scriptsFlushedBelow, nextRow - 1);
   });
 
-  test("SCRIPT LOAD refuses what exceeds the bytes for loaded scripts", () => {
+  test("SCRIPT LOAD evicts the oldest loaded script at the limit", () => {
     const rig = new Rig();
+    const body = `{${" ".repeat(LOADED_SCRIPT_BYTES_MAX / 2 - 1)}`;
+    const shas = ["a", "b", "c"];
+    for (const sha of shas) assert.is(rig.apply({ kind: "script-load", sha, body }), sha);
+
+    assert.equal(
+      shas.map((sha) => rig.machine.inspect.hasScript(sha)),
+      [false, true, true],
+    );
+  });
+
+  test("in an older log, SCRIPT LOAD refuses what exceeds the bytes for loaded scripts", () => {
+    const rig = new Rig({ level: FEATURES.releaseReserve - 1 });
     const quarter = LOADED_SCRIPT_BYTES_MAX / 4 - 1_000;
     for (const number of [1, 2, 3, 4]) rig.apply(load(script(number, quarter)));
 

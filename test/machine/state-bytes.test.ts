@@ -99,14 +99,22 @@ suite("machine/state-bytes", (test) => {
     assert.equal(apply(undefined, mset({ c: "123456789", d: "abcdefghi" })), OK, "room again");
   });
 
-  test("a full group rejects every command that would use more memory, in any database", () => {
+  test("a full group lets only a short value grow, and only by a few bytes", () => {
+    const rig = fullRig();
+    refuses(fullRig(FEATURES.releaseReserve - 1), set("a", "1234567890"));
+    for (let bytes = 16; bytes <= 128; bytes += 16)
+      assert.is(rig.apply(set("a", "x".repeat(bytes))), OK);
+    refuses(rig, set("a", "x".repeat(129)));
+  });
+
+  test("a full group rejects every other command that would use more memory, in any database", () => {
     refuses(
       fullRig(),
       set("c", ""),
       { ...set("c", ""), db: 15 },
       lock("c", "me", 50),
-      set("a", "1234567890"),
-      set("a", "1234567890", { when: "xx", answer: "old" }),
+      set("a", "x".repeat(9 + 17)),
+      set("a", "x".repeat(9 + 17), { when: "xx", answer: "old" }),
       mset({ c: "" }),
       mset({ a: "1", b: "1234567890" }),
       mset({ c: "" }, true),
@@ -116,7 +124,7 @@ suite("machine/state-bytes", (test) => {
       copy("a", "c"),
       rename("a", "aa"),
     );
-    const rig = fullRig();
+    const rig = fullRig(FEATURES.releaseReserve - 1);
     rig.apply(set("a", "999999999"));
     refuses(rig, increment("a", 1));
   });

@@ -20,7 +20,7 @@ function quoted(file: string, before: string): string {
 
 const redlock4 = (name: string): string => quoted("redlock4", `const ${name} = `);
 const redlock5 = (name: string): string => quoted("redlock5", `const ${name} = `);
-const semaphore = (file: string, name: string): string =>
+export const semaphore = (file: string, name: string): string =>
   quoted(`redis-semaphore/lib/${file}`, `exports.${name} = (0`);
 
 export const clientScripts: readonly ClientScript[] = [

@@ -16,7 +16,8 @@ suite(
         moves: true,
         groups: 2,
       });
-      for (const kind of ["rolled back", "over rate"] as const) assert.ok(tally.of(kind) > 0, kind);
+      for (const kind of ["rolled back", "over rate", "over quota"] as const)
+        assert.ok(tally.of(kind) > 0, kind);
     });
 
     test("resent commands run at most once, under faults, moves and the loss of a group", () => {

@@ -172,6 +172,7 @@ const KINDS = [
   "Redlock tokens",
   "rolled back",
   "over rate",
+  "over quota",
   ...OF_RESENDS,
   ...OF_PACING,
   ...OF_SLICES,

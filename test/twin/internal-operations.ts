@@ -8,6 +8,7 @@ export const INTERNAL_KINDS = [
   ...(["new-node-id", "member-directory"] as const),
   ...(["split-change", "split-seal", "split-found"] as const),
   "leader-preference" as const,
+  "tenant-usage" as const,
   "backup-done" as const,
   ...(["resent-read", "wait-undo"] as const),
   ...(["state-scan", "raise-tokens"] as const),

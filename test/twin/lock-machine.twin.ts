@@ -1394,7 +1394,7 @@ export class LockMachineTwin {
   #concerns(
     db: number,
     name: string,
-    { owner, which }: { readonly owner: string; readonly which: "all" | "held" | "queued" },
+    { owner, which }: { readonly owner: string; readonly which: string },
   ): boolean {
     const holders = (this.#store.find(db, name)?.holders ?? []).map((holder) => holder.owner);
     const waiters = this.#store.queue(db, name).map(({ claim }) => claim.owner);

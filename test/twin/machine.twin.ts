@@ -62,6 +62,8 @@ type StringOperation =
 type Of<Kind extends Operation["kind"]> = Extract<Operation, { kind: Kind }>;
 
 export class MachineTwin {
+  /** The running script, which is judged when it ends. */
+  #script: { bytes: number; removed: Key[]; isOverdrawn: boolean } | null = null;
   readonly #limits: TwinLimits;
   #state: State = { nowMs: 0, nextRow: 1, tokenCounter: 0, keys: [], scripts: [] };
   #nowMs = 0;
@@ -116,7 +118,34 @@ export class MachineTwin {
   }
 
   #fits(growth: number): boolean {
-    return growth <= 0 || this.bytes() + growth <= this.#limits.stateBytesMax;
+    const fits = growth <= 0 || this.bytes() + growth <= this.#limits.stateBytesMax;
+    if (this.#script === null) return fits;
+    this.#script.isOverdrawn ||= !fits && this.bytes() + growth > this.#script.bytes;
+    return true;
+  }
+
+  /** A short value may always grow by a few bytes. */
+  #fitsValue(db: number, name: string, value: string): boolean {
+    const growth = this.#growth(db, name, value);
+    return (value.length <= 128 && growth <= 16) || this.#fits(growth);
+  }
+
+  /** True if a script has deleted a key, and created no more long-lived locks than it has deleted keys. */
+  #isRelease(removed: readonly Key[], firstNewRow: number): boolean {
+    const { keys } = this.#state;
+    const released = removed.filter(
+      (one) =>
+        one.row < firstNewRow &&
+        !this.#isDue(one) &&
+        !keys.some(({ db, key }) => db === one.db && key === one.key),
+    );
+    const taken = keys.filter(
+      ({ row, tokenEpoch, deadlineMs }) =>
+        row >= firstNewRow &&
+        tokenEpoch !== COUNTER &&
+        (deadlineMs === 0 || deadlineMs > this.#nowMs + 25_000),
+    );
+    return released.length > 0 && taken.length <= released.length;
   }
 
   /** Returns the number of bytes that writing a value adds to the state. */
@@ -127,6 +156,7 @@ export class MachineTwin {
   }
 
   #remove(gone: Key): void {
+    this.#script?.removed.push(gone);
     this.#state.keys = this.#state.keys.filter((key) => key !== gone);
   }
 
@@ -155,8 +185,7 @@ export class MachineTwin {
       writtenMs: this.#nowMs,
       client: "",
     };
-    if (found !== undefined) this.#remove(found);
-    this.#state.keys.push(key);
+    this.#state.keys = [...this.#state.keys.filter((one) => one !== found), key];
   }
 
   #setEpoch(db: number, name: string, tokenEpoch: number): void {
@@ -270,7 +299,7 @@ export class MachineTwin {
       (when === "ifeq" && old === compare) ||
       (when === "ifne" && old !== compare);
     if (holds) {
-      if (!this.#fits(this.#growth(db, key, value))) return FULL;
+      if (!this.#fitsValue(db, key, value)) return FULL;
       const deadline = this.#deadline(operation, found?.deadlineMs ?? 0);
       if (deadline === "past") this.#delete(db, key);
       else this.#write(db, key, value, deadline);
@@ -312,7 +341,7 @@ export class MachineTwin {
     if (integer(String(sum)) === null) {
       return errorReply("ERR increment or decrement would overflow");
     }
-    if (!this.#fits(this.#growth(db, key, String(sum)))) return FULL;
+    if (!this.#fitsValue(db, key, String(sum))) return FULL;
     this.#write(db, key, String(sum), found?.deadlineMs ?? 0, true);
     this.#setEpoch(db, key, COUNTER);
     return Number.isSafeInteger(Number(sum)) ? Number(sum) : sum;
@@ -476,8 +505,14 @@ export class MachineTwin {
     if (!this.#reading) this.#keepScript(operation.sha, body, false);
     const before = structuredClone(this.#state);
     const program = programOf(body);
+    const script = { bytes: this.bytes(), removed: [], isOverdrawn: false };
+    this.#script = script;
     const replies = this.#steps(program, operation);
-    const isFull = replies.includes(FULL);
+    this.#script = null;
+    const isOver =
+      script.isOverdrawn && this.bytes() > Math.max(script.bytes, this.#limits.stateBytesMax);
+    const isFull =
+      program.end === "done" && isOver && !this.#isRelease(script.removed, before.nextRow);
     if (program.end === "done" && !isFull) return replies;
     this.#state = before;
     if (isFull) return errorReply(`${FULL.text}; the script was rolled back`);

@@ -37,6 +37,7 @@ const ADVICE = "add a scenario to test/upgrade/hidden-commands.ts";
 const JSON_WRITERS = [
   ...["counter-mark", "records"].map((name) => `machine/abandon/${name}.ts`),
   ...["outbox", "settings"].map((name) => `machine/history/${name}.ts`),
+  "machine/keyspace/tenant-quotas.ts",
   ...["json-commands", "pop-arguments"].map((name) => `machine/legacy/${name}.ts`),
   "machine/locks/pops/elements.ts",
   "machine/member-directories.ts",

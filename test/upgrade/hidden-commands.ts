@@ -461,6 +461,18 @@ function backup(log: Recorder): void {
   for (const wallMs of [1_000, Number.MAX_SAFE_INTEGER]) log.run({ kind: "backup-done", wallMs });
 }
 
+function tenantUsage(log: Recorder): void {
+  const db = 40;
+  log.run(
+    command(
+      true,
+      ...`tenant set team adopt database ${db} id 0.1 groups 1 locks 3 exact yes`.split(" "),
+    ),
+  );
+  log.run({ kind: "tenant-usage", tenant: db, locks: 2, waiters: 1, bytes: 600 });
+  for (const key of ["lock", "other"]) log.command(`set ${key} owner px 9000`, db);
+}
+
 function nodeIds(log: Recorder): void {
   for (const request of ["a", "b", "a"]) {
     log.run({ kind: "new-node-id", requestId: request, above: 15, members: [1, 2, 15] });
@@ -613,6 +625,7 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "node-ids", level: 8, run: nodeIds },
   { name: "member-directories", level: 9, run: memberDirectories },
   { name: "backup", level: 8, run: backup },
+  { name: "tenant-usage", level: 16, run: tenantUsage },
   { name: "recovery", level: 8, run: recovery },
   { name: "guarded-restore", level: 9, run: guardedRestore },
   { name: "abandon", level: 8, run: abandon },

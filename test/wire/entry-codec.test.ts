@@ -21,6 +21,7 @@ import { truncations } from "./damage.ts";
 import {
   internalEntry,
   backupEntry,
+  tenantUsageEntry,
   replicaChecksEntry,
   directoryEntry,
   nodeIdEntry,
@@ -443,6 +444,13 @@ suite("wire/entry-codec", (test) => {
     assert.equal(encodeEntry(replicaChecksEntry), bytes);
   });
 
+  test("the usage of a tenant has its golden bytes", () => {
+    const bytes = golden("log-v2/tenant-usage", () => encodeEntry(tenantUsageEntry));
+
+    assert.equal(decodeEntry(bytes), tenantUsageEntry);
+    assert.equal(encodeEntry(tenantUsageEntry), bytes);
+  });
+
   test("the record of a backup has its golden bytes", () => {
     const bytes = golden("log-v2/backup-done", () => encodeEntry(backupEntry));
 
@@ -517,6 +525,7 @@ suite("wire/entry-codec", (test) => {
         transactionEntry,
         internalEntry,
         backupEntry,
+        tenantUsageEntry,
         replicaChecksEntry,
         nodeIdEntry,
         placementEntry,

@@ -160,6 +160,11 @@ export const replicaChecksEntry: Entry = {
   ],
 };
 
+export const tenantUsageEntry: Entry = {
+  ...internalEntry,
+  operations: [{ kind: "tenant-usage", tenant: 40, locks: 300, waiters: 2, bytes: 90_000 }],
+};
+
 export const backupEntry: Entry = {
   ...internalEntry,
   operations: [{ kind: "backup-done", wallMs: 1_800_000_000_000 }],

@@ -173,7 +173,7 @@ const fields: {
     count: row,
     match: fc.option(text),
     owner: fc.option(text),
-    which: fc.constantFrom("all", "held", "queued"),
+    which: fc.constantFrom("all", "held", "queued", "options"),
   },
   "lock-edges": { count: row, waiters: fc.array(row, { maxLength: 5 }) },
   "lock-deadlocks": {},
@@ -259,6 +259,7 @@ const fields: {
   },
   "state-scan": { cursor: row },
   "raise-tokens": { epoch: row, counter: row },
+  "tenant-usage": { tenant: db, locks: row, waiters: row, bytes: row },
   "backup-done": { wallMs: row },
   "history-rewind": {
     stream: fc.string(),

@@ -7,6 +7,7 @@
  *     open       yes while users may log in: after creation completes and before deletion starts
  *     groups     the number of groups that share the limits, until slots move
  *     select     `strict` unless the tenant predates `FEATURES.strictSelect`; see `refused-select.ts`
+ *     exact      yes unless the quotas are those of an older release, see `machine/keyspace/tenant-quotas.ts`
  *     rate, locks, waiters, lease, bytes   the limits; unset limits are omitted
  *     nxwait, nxwaitkeys                   replace `--nx-wait` and `--nx-wait-keys`; -1 turns the wait off
  */
@@ -74,6 +75,9 @@ function note(keyspace: Keyspace, name: string, changes: TenantRecord): Reply {
     if (value === "0") fields.delete(field);
     else fields.set(field, value);
   }
+  const hasNewQuota = ["locks", "bytes"].some((limit) => fields.get(limit) !== known?.get(limit));
+  if ((known === null || hasNewQuota) && keyspace.level >= FEATURES.pooledQuotas)
+    fields.set("exact", "yes");
   writeTenant(keyspace, name, fields);
   const options = [...changes].filter(([field]) => field !== "groups").flat();
   keyspace.history.recordAction(["TENANT SET", name, ...options].join(" "));

@@ -85,6 +85,8 @@ export function notifyKeyEvent({ keyspace, db, key, value }: Place<Content>, eve
 export interface Growth {
   readonly size: number;
   readonly bytes: number;
+  /** See `WriteLimits.isRewrite`. */
+  readonly isRewrite?: boolean;
 }
 
 export const NO_GROWTH: Growth = { size: 0, bytes: 0 };
@@ -122,8 +124,8 @@ export function apply<T extends Content>(
   const { keyspace, db, key, item, value } = place;
   if (growth.bytes > 0) {
     const grown = { size: value.size + growth.size, bytes: value.bytes + growth.bytes };
-    const refusal =
-      growthError(place, grown) ?? keyspace.limits.checkValue(db, key, item, grown.bytes);
+    const { bytes } = growth.isRewrite === true ? value : grown;
+    const refusal = growthError(place, grown) ?? keyspace.limits.checkValue(db, key, item, bytes);
     if (refusal !== null) return refusal;
   }
   const target = item ?? keyspace.createContent(db, key, value);

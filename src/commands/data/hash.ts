@@ -47,11 +47,14 @@ export function put(
   if (long !== null) return long;
   let added = 0;
   let bytes = 0;
+  let longest = 0;
   for (const [field, value] of wanted) {
     if (!hash.fields.has(field)) added += 1;
     bytes += hash.growthOf(field, value);
+    longest = Math.max(longest, value.length);
   }
-  const error = apply(place, event, { size: added, bytes }, (record) => {
+  const isRewrite = added === 0 && place.keyspace.limits.isRewrite(longest, bytes);
+  const error = apply(place, event, { size: added, bytes, isRewrite }, (record) => {
     for (const [field, value] of wanted) {
       if (lease !== "keep" && (lease !== null || hash.deadlineOf(field) !== 0))
         record(hash.setLease(field, lease));

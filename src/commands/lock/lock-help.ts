@@ -26,7 +26,7 @@ export const HELP_LINES: readonly string[] = [
   "    Return recorded events as JSON, or with AT the holders and waiters of a lock at that time.",
   "LOCK.INFO <key>",
   "    Return the mode, holders, number of waiters and options of a lock.",
-  "LOCK.LIST [CURSOR <cursor>] [MATCH <pattern>] [OWNER <owner>] [HELD|QUEUED] [COUNT <count>]",
+  "LOCK.LIST [CURSOR <cursor>] [MATCH <pattern>] [OWNER <owner>] [HELD|QUEUED|OPTIONS] [COUNT <count>]",
   "    Iterate over locks. Return the next cursor (0 at the end) and a list of locks.",
   "LOCK.QUEUE <key> [COUNT <count>]",
   "    Return the waiters of a lock in queue order.",

@@ -5,6 +5,8 @@ import {
   LOCK_LIST_LOOKED_MAX,
 } from "../../base/limits.ts";
 import type { ErrorReply } from "../../base/reply.ts";
+import { errorReply } from "../../base/reply.ts";
+import { FEATURES } from "../../machine/feature-level.ts";
 import type { LockListOperation } from "../../machine/locks/lock-operation.ts";
 import { END_OF_CURSOR, parseCursor, planPage } from "../cursor.ts";
 import * as errors from "../error-replies.ts";
@@ -24,6 +26,12 @@ const OPTIONS = [
   ["count", 1],
 ] as const;
 
+const ALL_OPTIONS = [...OPTIONS, ["options", 0]] as const;
+
+const NO_OPTIONS_YET = errorReply(
+  "TRYAGAIN LOCK.LIST OPTIONS needs all nodes to be running a release that supports it, with the upgrade confirmed",
+);
+
 /** The pattern that matches all keys. */
 const ALL = "*";
 
@@ -31,10 +39,14 @@ const ALL = "*";
 function parseList(
   args: readonly string[],
   db: number,
+  knowsOptions: boolean,
 ): { readonly cursor: string; readonly operation: LockListOperation } | ErrorReply {
-  const given = readOptions(args, 1, OPTIONS);
+  const given = readOptions(args, 1, knowsOptions ? ALL_OPTIONS : OPTIONS);
   if ("kind" in given) return given;
-  if (given.has("held") && given.has("queued")) return errors.SYNTAX_ERROR;
+  const [which = "all", other] = (["held", "queued", "options"] as const).filter((word) =>
+    given.has(word),
+  );
+  if (other !== undefined) return errors.SYNTAX_ERROR;
   const text = given.get("count");
   const count =
     text === undefined
@@ -49,14 +61,22 @@ function parseList(
     count: Math.min(count, LOCK_LIST_LOOKED_MAX),
     match: match === ALL ? null : match,
     owner: given.get("owner") ?? null,
-    which: given.has("held") ? "held" : given.has("queued") ? "queued" : "all",
+    which,
   };
   return { cursor: given.get("cursor") ?? "0", operation };
 }
 
-function planList(args: readonly string[], db: number, server: ServerPort | null): Plan {
-  const parsed = parseList(args, db);
+function planList(
+  args: readonly string[],
+  db: number,
+  server: ServerPort | null,
+  level: number,
+): Plan {
+  const isSupported = level >= FEATURES.pooledQuotas;
+  // A script must get the same syntax error as on an older node.
+  const parsed = parseList(args, db, isSupported || server !== null);
   if ("kind" in parsed) return answer(parsed);
+  if (parsed.operation.which === "options" && !isSupported) return answer(NO_OPTIONS_YET);
   const place = parseCursor(parsed.cursor, server?.groups ?? 1);
   if (place === null) return answer(END_OF_CURSOR);
   if ("kind" in place) return answer(place);
@@ -70,6 +90,7 @@ export const lockListSpec = {
   allowed: ["tenant"],
   flags: ["readonly"],
   revealedKeys: (args) => {
+    // OPTIONS needs access to all keys, because scripts must get the same permission error on older nodes.
     const given = readOptions(args, 1, OPTIONS);
     return "kind" in given ? ALL : (given.get("match") ?? ALL);
   },
@@ -83,9 +104,9 @@ export const lockListSpec = {
     { name: "cursor", type: "integer", token: "CURSOR", optional: true },
     { name: "pattern", type: "pattern", token: "MATCH", optional: true },
     { name: "owner", type: "string", token: "OWNER", optional: true },
-    oneOf("which", [token("HELD"), token("QUEUED")], { optional: true }),
+    oneOf("which", [token("HELD"), token("QUEUED"), token("OPTIONS")], { optional: true }),
     { name: "count", type: "integer", token: "COUNT", optional: true },
   ],
-  plan: (args, session, server) => planList(args, session.db, server),
-  script: (args, db) => inScript(planList(args, db, null)),
+  plan: (args, session, server) => planList(args, session.db, server, server.featureLevel()),
+  script: (args, db, level) => inScript(planList(args, db, null, level)),
 } as const satisfies CommandSpec;

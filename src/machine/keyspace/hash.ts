@@ -124,6 +124,13 @@ export class Hash implements Content {
       this.put(field, before);
       if (lease) leases?.put(field, lease);
     };
-    return { growth, element: field, undo, ending: leases === null ? undefined : ending };
+    return {
+      growth,
+      element: field,
+      undo,
+      before,
+      after: value,
+      ending: leases === null ? undefined : ending,
+    };
   }
 }

@@ -10,8 +10,8 @@
  * [K3] A fencing token is larger than every token that this group issued before it.
  * [K4] No write leaves a key that is already due.
  * [K5] No write makes the total size exceed the memory limit, and the limit never rejects a write that does not
- *      increase the size. Operations ensure this with the checks in `write-limits.ts`. Only the TTLs of hash fields
- *      may use a reserve above the limit.
+ *      increase the size. Operations ensure this with the checks in `write-limits.ts`. Only renewals, releases and the
+ *      TTLs of hash fields may use a reserve above the limit.
  */
 import { assert } from "../../base/assert.ts";
 import { ReceiptTable } from "../receipts/receipt-table.ts";
@@ -60,6 +60,7 @@ import { Leftovers } from "./leftovers.ts";
 import { List } from "./list.ts";
 import { loadItem } from "./load-item.ts";
 import { PerDatabase } from "./per-database.ts";
+import { TenantQuotas } from "./tenant-quotas.ts";
 import type { UndoRecord } from "./undo-journal.ts";
 import { changeOf } from "./undo-journal.ts";
 import { UndoTracker } from "./undo-tracker.ts";
@@ -111,6 +112,7 @@ export class Keyspace implements KeyspacePort {
   readonly ownership: Ownership;
   readonly receipts: ReceiptTable;
   readonly limits: WriteLimits;
+  readonly quotas: TenantQuotas = new TenantQuotas(this);
   readonly leaseLimit: LeaseLimit = new LeaseLimit(this);
   readonly undo: UndoTracker;
   readonly checkpoint: CheckpointTracker;
@@ -154,8 +156,9 @@ export class Keyspace implements KeyspacePort {
     this.limits = new WriteLimits(this, options);
     this.events = new EventRecorder(options.group);
     this.documents = new Documents(rows, (name) => {
-      // The progress of the history sinks and the horizons change often, and no subscriber needs them.
-      if (name !== "history" && name !== "receipt-horizons") this.metadataChanged("document", name);
+      // These documents change often, and no subscriber needs them.
+      if (name === "history" || name === "receipt-horizons" || name === "tenant-usage") return;
+      this.metadataChanged("document", name);
     });
     this.history = new Outbox(rows, this);
     this.ownership = new Ownership(this.documents, options.group, options.groups);
@@ -275,7 +278,7 @@ export class Keyspace implements KeyspacePort {
 
   /** Must be called after each change of a document, a user or a tenant. */
   metadataChanged(kind: "document" | "record", name: string): void {
-    this.limits.invalidateTenants();
+    this.quotas.invalidate();
     this.#tenantsByDatabase = null;
     this.events.metadata(kind, name);
   }
@@ -390,18 +393,11 @@ export class Keyspace implements KeyspacePort {
 
   /** Records a change that the caller has already made to an item's content. `isPurge` means that it removes an ended lease. */
   changeContent(item: Item, change: ContentChange, isPurge = false): void {
-    const { growth, undo } = change;
     this.collections.changed(item, change, isPurge);
     this.#assertMayWrite(item.deadlineMs);
     const database = this.database(item.db);
-    database.resized(item, growth);
-    if (this.undo.journal !== null) {
-      const undoChange = (): void => {
-        undo();
-        database.resized(item, -growth);
-      };
-      this.undo.journal.records.push(changeOf(item), { kind: "other", undo: undoChange });
-    }
+    database.resized(item, change.growth);
+    this.undo.journal?.records.push(changeOf(item), { kind: "element", item, change, isPurge });
     // Assign a new token, because checkpoints use the token to detect that a row has changed; see `markOf`.
     this.#issueFencingToken(item);
     item.writtenMs = this.nowMs;

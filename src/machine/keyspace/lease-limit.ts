@@ -5,6 +5,8 @@
  * - In a script or transaction, only the TTL at its end counts.
  * - If a rejected TTL was meant for a key or field that has none, that key or field gets the longest lease. The client
  *   still receives the error, because it must not rely on the lease that it requested.
+ *
+ * A release (`net-effect.ts`) may give a collection any TTL: a nested unlock sets the lease again, and a list is a marker.
  */
 import type { Millis } from "../../base/ids.ts";
 import { NameMap, NameSet } from "../../base/name-map.ts";
@@ -15,6 +17,8 @@ import { hasSharedHolders, lastDeadline } from "../locks/lock-facts.ts";
 import type { Database } from "./database.ts";
 import { Hash } from "./hash.ts";
 import type { Item } from "./item.ts";
+import { markerBytesMax } from "./net-effect.ts";
+import type { TenantQuotas } from "./tenant-quotas.ts";
 import type { UndoJournal } from "./undo-journal.ts";
 import type { ContentChange } from "./value-type.ts";
 import type { WriteLimits } from "./write-limits.ts";
@@ -24,6 +28,7 @@ interface Host {
   readonly level: number;
   readonly nowMs: Millis;
   readonly limits: WriteLimits;
+  readonly quotas: TenantQuotas;
   readonly undo: { readonly journal: UndoJournal | null };
   database(db: number): Database;
   lookup(db: number, key: string): Item | null;
@@ -98,8 +103,16 @@ export class LeaseLimit {
   /** Checks the TTLs that a script or transaction has left. After an error, roll it back and call {@link afterRejection}. */
   checkAtEnd(): ErrorReply | null {
     if (this.#unchecked.size === 0) return null;
+    const error = this.#firstError(false);
+    const { level, undo } = this.#keyspace;
+    if (error === null || level < FEATURES.releaseReserve) return error;
+    const isRelease = markerBytesMax(this.#keyspace, undo.journal?.records ?? []) > 0;
+    return isRelease ? this.#firstError(true) : error;
+  }
+
+  #firstError(isRelease: boolean): ErrorReply | null {
     for (const unchecked of this.#unchecked.values()) {
-      const error = this.#errorOf(unchecked);
+      const error = this.#errorOf(unchecked, isRelease);
       if (error !== null) return error;
     }
     return null;
@@ -117,11 +130,12 @@ export class LeaseLimit {
     if (this.#longExpiries.length > 0) this.#longExpiries = [];
   }
 
-  #errorOf({ db, key, includesKey, fields }: Unchecked): ErrorReply | null {
+  #errorOf({ db, key, includesKey, fields }: Unchecked, isRelease = false): ErrorReply | null {
     const item = this.#keyspace.database(db).get(key);
     if (item === undefined) return null;
-    const deadlines = includesKey ? [lastDeadline(item)] : [];
     const { content } = item;
+    const isExempt = isRelease && content !== null;
+    const deadlines = includesKey && !isExempt ? [lastDeadline(item)] : [];
     if (content instanceof Hash) {
       for (const field of fields)
         if (content.fields.has(field)) deadlines.push(content.deadlineOf(field));
@@ -137,7 +151,7 @@ export class LeaseLimit {
   #giveLongestLease({ db, key, fields }: Target): boolean {
     const keyspace = this.#keyspace;
     const item = keyspace.lookup(db, key);
-    const lengthMs = keyspace.limits.ofTenant(db)?.leaseMs;
+    const lengthMs = keyspace.quotas.boundsOf(db)?.leaseMs;
     if (item === null || lengthMs === undefined) return false;
     const deadlineMs = keyspace.nowMs + lengthMs;
     if (fields === undefined) {

@@ -46,7 +46,7 @@ export function set(keyspace: Keyspace, operation: SetOperation): Reply {
   }
   if (isFenced) return VOTE_FENCED;
   const refusal =
-    keyspace.limits.checkString(db, key, item, value.length) ??
+    keyspace.limits.checkString(db, key, item, checkedLength(keyspace, item, value)) ??
     leaseRefusal(keyspace, operation, item);
   if (refusal !== null) {
     if (operation.when === "nx") keyspace.locks.notifier.rejectedSet(operation, refusal);
@@ -54,6 +54,12 @@ export function set(keyspace: Keyspace, operation: SetOperation): Reply {
   }
   write(keyspace, operation, item);
   return answer === "old" ? old : answer === "integer" ? 1 : OK;
+}
+
+/** Returns the length that the limits must allow for a new value. A rewrite counts as no growth. */
+function checkedLength({ limits }: Keyspace, item: Item | null, { length }: string): number {
+  if (item === null || item.content !== null) return length;
+  return limits.isRewrite(length, length - item.value.length) ? item.value.length : length;
 }
 
 /** Returns the error if the tenant's limits forbid this lease. An unchanged lease is not checked. */
@@ -164,7 +170,7 @@ function multiSetRefusal(keyspace: Keyspace, operation: OperationOf<"mset">): Er
     if (refusal !== null) return refusal;
     promised += Math.max(0, growthOf(key, item, length));
   }
-  let refusal = keyspace.limits.checkTenant(db, { keys: missing.size, bytes: promised });
+  let refusal = keyspace.limits.checkTenantTotal(db, missing, promised);
   for (const key of operation.keys) refusal ??= keyspace.leaseLimit.check({ db, key }, 0);
   return refusal;
 }
@@ -247,8 +253,12 @@ export function put(
   event: string,
 ): ErrorReply | null {
   const refusal =
-    keyspace.limits.checkString(db, key, item, value.length) ??
-    createRefusal(keyspace, db, key, item);
+    keyspace.limits.checkString(
+      db,
+      key,
+      item,
+      event.startsWith("incrby") ? checkedLength(keyspace, item, value) : value.length,
+    ) ?? createRefusal(keyspace, db, key, item);
   if (refusal !== null) return refusal;
   if (event.startsWith("incrby") && keyspace.level >= FEATURES.lockView) {
     // A counter initialised by SET has been treated as a lock until now. Report the lock as broken only if it

@@ -3,17 +3,25 @@ import type { Ownership } from "../moves/ownership.ts";
 import type { Database } from "./database.ts";
 import { Hash } from "./hash.ts";
 
-/** A tenant's limits within one group. Infinity means no limit. */
-export interface TenantBounds {
+/** The limits that count what a tenant stores. */
+export const QUOTAS = ["locks", "waiters", "bytes"] as const;
+
+export type Quota = (typeof QUOTAS)[number];
+
+export type QuotaAmounts = Readonly<Record<Quota, number>>;
+
+/** A tenant's limits, with this group's fixed share of each quota. Infinity means no limit. */
+export interface TenantBounds extends QuotaAmounts {
   readonly name: string;
+  /** The quotas of all groups together. */
+  readonly total: QuotaAmounts;
+  /** False if the quotas were set below the feature `pooledQuotas`; see `tenant-quotas.ts`. */
+  readonly isExact: boolean;
   /** How many groups share the limits. */
   readonly groups: number;
   /** Requests per second in the whole cluster. */
   readonly rate: number;
-  readonly locks: number;
-  readonly waiters: number;
   readonly leaseMs: number;
-  readonly bytes: number;
 }
 
 /**
@@ -34,6 +42,8 @@ export function boundsByDatabase(
     const share = (field: string): number => Math.ceil(limit(field) / groups);
     bounds.set(limit("database"), {
       name,
+      total: { locks: limit("locks"), waiters: limit("waiters"), bytes: limit("bytes") },
+      isExact: content.fields.has("exact"),
       groups: Math.ceil(groups),
       rate: limit("rate"),
       locks: share("locks"),

@@ -8,6 +8,7 @@ import type { ClientIdentity } from "../../base/client-identity.ts";
 import type { Millis } from "../../base/ids.ts";
 import type { Database } from "./database.ts";
 import type { Item } from "./item.ts";
+import type { ContentChange } from "./value-type.ts";
 
 export type UndoRecord =
   | { readonly kind: "created"; readonly item: Item }
@@ -29,6 +30,15 @@ export type UndoRecord =
       readonly database: Database;
       readonly flushedBelow: number;
     }
+  | {
+      readonly kind: "element";
+      readonly item: Item;
+      readonly change: ContentChange;
+      /** True if the change removes an ended lease. */
+      readonly isPurge: boolean;
+    }
+  /** Notes a LOCK.RELEASE for `net-effect.ts`. Other records undo it. */
+  | { readonly kind: "released"; readonly item: Item }
   /** A change to something other than a key, such as a lock queue, with its own undo function. */
   | { readonly kind: "other"; readonly undo: () => void };
 
@@ -42,6 +52,8 @@ export interface UndoJournal {
     readonly tenantKeys: number;
     readonly tenantBytes: number;
   };
+  /** The databases in which a write has exceeded a limit, so that the net effect must be checked. Null if none. */
+  overdrawn: Set<number> | null;
   readonly nextRow: number;
   readonly tokenCounter: number;
   readonly expired: number;

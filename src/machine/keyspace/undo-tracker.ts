@@ -4,6 +4,7 @@ import type { EventRecorder } from "../event-recorder.ts";
 import type { Outbox } from "../history/outbox.ts";
 import { NOT_STORED } from "../row-ledger.ts";
 import type { KeyStorage } from "./key-storage.ts";
+import type { TenantQuotas } from "./tenant-quotas.ts";
 import type { UndoJournal, UndoRecord } from "./undo-journal.ts";
 
 /** The part of the keyspace that a rollback uses. */
@@ -12,6 +13,7 @@ interface Host {
   readonly stateBytes: number;
   readonly events: EventRecorder;
   readonly history: Outbox;
+  readonly quotas: TenantQuotas;
   readonly votes: { undone(): void };
   readonly collections: { forget(): void };
 }
@@ -30,15 +32,16 @@ export class UndoTracker {
   /** Starts an undo journal, which {@link keep} or {@link rollBack} must end. `tenantDb` is null unless a tenant is writing. */
   begin(tenantDb: number | null): void {
     assert(this.journal === null, "journals do not nest");
-    const tenant = tenantDb === null ? null : this.#storage.databases.of(tenantDb);
+    const { quotas } = this.#host;
     this.journal = {
       records: [],
       bytes: 0,
       before: {
         stateBytes: this.#host.stateBytes,
-        tenantKeys: tenant?.size ?? 0,
-        tenantBytes: tenant?.bytes ?? 0,
+        tenantKeys: tenantDb === null ? 0 : quotas.keysOf(tenantDb),
+        tenantBytes: tenantDb === null ? 0 : quotas.bytesOf(tenantDb),
       },
+      overdrawn: null,
       nextRow: this.#storage.rows.next,
       tokenCounter: this.#storage.tokens.counter,
       expired: this.#host.expired,
@@ -100,6 +103,12 @@ export class UndoTracker {
         item.writtenMs = record.writtenMs;
         return;
       }
+      case "element":
+        record.change.undo();
+        this.#storage.databases.of(record.item.db).resized(record.item, -record.change.growth);
+        return;
+      case "released":
+        return;
       case "other":
         record.undo();
         return;

@@ -35,6 +35,9 @@ export interface ContentChange {
   readonly undo: () => void;
   /** The field or member that changed, for the types that can be locks. */
   readonly element?: string;
+  /** The old and the new value of a hash field, where null means that it is absent. */
+  readonly before?: string | null;
+  readonly after?: string | null;
   /** Set if the change ends the hold of a field in a hash with {@link Content.leases}. */
   readonly ending?: "released" | "expired" | "broken" | undefined;
   /** True if the change has created {@link Content.leases}, so that other rules now determine the holders. */

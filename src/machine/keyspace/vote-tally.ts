@@ -177,7 +177,7 @@ export class VoteTally {
     const { value: owner, client } = vote;
     // Create no lock if memory is full; the next write to a vote tries again [K5]. A new vote has already been checked
     // for this space (`write-limits.ts`).
-    if (keyspace.limits.checkValue(REDLOCK_LOCKS_DATABASE, key, null, owner.length) !== null)
+    if (keyspace.limits.checkValueNow(REDLOCK_LOCKS_DATABASE, key, null, owner.length) !== null)
       return;
     const deadlineMs = nthLatest(leading, "deadlineMs", quorum);
     keyspace.create(REDLOCK_LOCKS_DATABASE, key, owner, deadlineMs, client);

@@ -3,6 +3,10 @@
  *
  * Each check returns the error for the client, or null if the write is allowed. An operation runs all its checks before
  * it changes anything. The tenant checks always pass for a database that does not belong to a tenant.
+ *
+ * No limit may keep a lock from being released. In a script or transaction, the checks of memory and key counts are
+ * therefore *deferred*: only the usage at its end counts. A release (`net-effect.ts`) may then use a *reserve* above
+ * each limit, which is closed to acquisitions.
  */
 import type { ClientIdentity } from "../../base/client-identity.ts";
 import type { Millis } from "../../base/ids.ts";
@@ -11,21 +15,22 @@ import {
   KEY_BYTES_MAX,
   NODE_STATE_BYTES_MAX,
   SCRIPT_REPLACED_BYTES_MAX,
-  TENANTS_DATABASE,
   VALUE_BYTES_MAX,
 } from "../../base/limits.ts";
 import type { ErrorReply } from "../../base/reply.ts";
 import * as errors from "../error-replies.ts";
 import { FEATURES } from "../feature-level.ts";
+import { lockOf } from "../locks/lock-facts.ts";
+import type { Lock } from "../locks/lock-records.ts";
 import type { Ownership } from "../moves/ownership.ts";
-import { isTenantDatabase } from "../namespace.ts";
-import { bytesOf } from "../state-bytes.ts";
+import { isRedlockDatabase, isTenantDatabase } from "../namespace.ts";
+import { bytesOf, memoryCeiling, RELEASE_RESERVE_KEYS, RESERVES_BYTES } from "../state-bytes.ts";
 import type { Item } from "./item.ts";
 import { sizeOf } from "./item.ts";
+import { addedKeys, markerBytesMax } from "./net-effect.ts";
 import type { VoteStore } from "./redlock-votes.ts";
 import { isVoteFenced } from "./redlock-votes.ts";
-import type { TenantBounds } from "./tenant-bounds.ts";
-import { boundsByDatabase } from "./tenant-bounds.ts";
+import type { TenantQuotas } from "./tenant-quotas.ts";
 import type { UndoJournal } from "./undo-journal.ts";
 
 /** The part of the keyspace that the checks read. */
@@ -34,10 +39,17 @@ interface LimitedState extends VoteStore {
   readonly stateBytes: number;
   readonly undo: { readonly journal: UndoJournal | null };
   readonly votes: { counts(db: number): boolean };
+  readonly quotas: TenantQuotas;
+  readonly locks: { findAbsent(db: number, key: string): Lock | null };
+  readonly collections: { settle(): void };
   waitersIn(db: number): number;
 }
 
 const NO_USAGE: UndoJournal["before"] = { stateBytes: 0, tenantKeys: 0, tenantBytes: 0 };
+
+/** See {@link WriteLimits.isRewrite}. */
+const REWRITE_GROWTH_MAX = 16;
+const REWRITE_BYTES_MAX = 128;
 
 export class WriteLimits {
   readonly #state: LimitedState;
@@ -45,8 +57,6 @@ export class WriteLimits {
   /** The group's share of the memory limit until its first slot moves. */
   readonly #initialBytesMax: number;
   #entryBytesMax: number;
-  /** The tenants' limits by database, computed on demand. */
-  #tenants: ReadonlyMap<number, TenantBounds> | null = null;
 
   constructor(
     state: LimitedState,
@@ -73,24 +83,9 @@ export class WriteLimits {
     this.#entryBytesMax = Math.min(bytesMax, this.stateBytesMax);
   }
 
-  /** Returns this group's share of a tenant's limits, or null if no tenant has the database. */
-  ofTenant(db: number): TenantBounds | null {
-    this.#tenants ??= boundsByDatabase(
-      this.#state.database(TENANTS_DATABASE),
-      this.#state.ownership,
-    );
-    return this.#tenants.get(db) ?? null;
-  }
-
-  /** Must be called when a tenant record or the slot ownership may have changed. */
-  invalidateTenants(): void {
-    this.#tenants = null;
-  }
-
   /**
    * Checks writing a string to a key whose current item is `item`. `reserved` is the number of bytes that other writes
-   * of the same operation will add. An operation that writes several keys must also call {@link checkTenant} with their
-   * total.
+   * of the same operation will add. An operation that writes several keys must also call {@link checkTenantTotal}.
    */
   checkString(
     db: number,
@@ -105,6 +100,20 @@ export class WriteLimits {
 
   /** Like {@link checkString}, for a value of any type. The caller must check the value's own size limit. */
   checkValue(
+    db: number,
+    key: string,
+    item: Item | null,
+    bytes: number,
+    reserved = 0,
+  ): ErrorReply | null {
+    const error = this.checkValueNow(db, key, item, bytes, reserved);
+    if (error === null || !this.#defers(db, reserved + growthOf(key, item, bytes))) return error;
+    if (error === errors.SCRIPT_REPLACES_TOO_MUCH) return error;
+    return this.checkKeyLengths([key]);
+  }
+
+  /** Like {@link checkValue}, but never deferred. Use it if the memory is partly taken only after the script has ended. */
+  checkValueNow(
     db: number,
     key: string,
     item: Item | null,
@@ -127,7 +136,10 @@ export class WriteLimits {
     const lockBytes = item === null && state.votes.counts(db) ? growth : 0;
     const error = this.checkGrowth(growth, reserved + lockBytes);
     if (error !== null || !isTenantDatabase(db)) return error;
-    return this.checkTenant(db, { keys: item === null ? 1 : 0, bytes: growth });
+    return this.checkTenant(db, {
+      keys: item === null && this.needsQuota(db, key) ? 1 : 0,
+      bytes: growth,
+    });
   }
 
   /** Checks that the key exists or that its database has room for one more key. Ignores the memory limit. */
@@ -145,7 +157,13 @@ export class WriteLimits {
   checkRename(item: Item, key: string): ErrorReply | null {
     if (key.length > KEY_BYTES_MAX) return errors.KEY_TOO_LONG;
     const growth = key.length - item.key.length;
-    return this.checkGrowth(growth) ?? this.checkTenant(item.db, { keys: 0, bytes: growth });
+    const { db } = item;
+    // Options stay with the old name, which therefore still counts.
+    const keepsOptions =
+      lockOf(item)?.countedOptions === "held" && this.#state.quotas.countsOptions(db);
+    const keys = keepsOptions && this.needsQuota(db, key) ? 1 : 0;
+    const error = this.checkGrowth(growth) ?? this.checkTenant(db, { keys, bytes: growth });
+    return error === null || this.#defers(db, growth) ? null : error;
   }
 
   /** Checks `growth` additional bytes against the group's memory limit [K5]. */
@@ -162,16 +180,98 @@ export class WriteLimits {
     reserveBytes = 0,
   ): ErrorReply | null {
     if (!isTenantDatabase(db) || (more.keys <= 0 && more.bytes <= 0)) return null;
-    const bounds = this.ofTenant(db);
+    const { quotas } = this.#state;
+    const bounds = quotas.boundsOf(db);
     if (bounds === null) return errors.TENANT_GONE;
-    const { size, bytes } = this.#state.database(db);
     const { tenantKeys, tenantBytes } = this.#reusable;
-    if (more.keys > 0 && size + more.keys > Math.max(bounds.locks, tenantKeys)) {
-      return errors.tenantHasLocks(bounds);
+    const keysMax = Math.max(quotas.limitOf(db, bounds, "locks"), tenantKeys);
+    if (more.keys > 0 && quotas.keysOf(db) + more.keys > keysMax)
+      return quotas.errorOf(bounds, "locks");
+    const bytesMax = Math.max(quotas.limitOf(db, bounds, "bytes"), tenantBytes) + reserveBytes;
+    const isOver = more.bytes > 0 && quotas.bytesOf(db) + more.bytes > bytesMax;
+    return isOver ? quotas.errorOf(bounds, "bytes") : null;
+  }
+
+  /** Checks the total of an operation that creates the `missing` keys against the tenant's quota. */
+  checkTenantTotal(db: number, missing: Iterable<string>, bytes: number): ErrorReply | null {
+    const keys = [...missing].filter((key) => this.needsQuota(db, key)).length;
+    const error = this.checkTenant(db, { keys, bytes });
+    return error === null || this.#defers(db, bytes) ? null : error;
+  }
+
+  /** False if an absent key counts against LOCKS already, because its lock has options. */
+  needsQuota(db: number, key: string): boolean {
+    const { locks, quotas } = this.#state;
+    return locks.findAbsent(db, key)?.countedOptions !== "free" || !quotas.countsOptions(db);
+  }
+
+  /** Like {@link checkGrowth}, for a write that an existing hold needs. It may use the reserve. */
+  checkReserve(growth: number): ErrorReply | null {
+    const { level, stateBytes } = this.#state;
+    const fits = stateBytes + growth <= memoryCeiling(this.#entryBytesMax);
+    return fits && level >= FEATURES.releaseReserve ? null : this.checkGrowth(growth);
+  }
+
+  /**
+   * True if replacing a value needs no check. Renewals and releases rewrite counters and timestamps, which may gain a
+   * few digits. Only short values qualify, so the excess is limited by the number of values.
+   */
+  isRewrite(length: number, growth: number): boolean {
+    if (growth <= 0 || growth > REWRITE_GROWTH_MAX || length > REWRITE_BYTES_MAX) return false;
+    return this.#state.level >= FEATURES.releaseReserve && this.checkReserve(growth) === null;
+  }
+
+  /**
+   * Makes the deferred checks when a script or transaction ends. After an error, roll it back. `isFinal` promises that
+   * it is kept otherwise, because a rollback does not undo the record of the reserve.
+   */
+  checkAtEnd(isFinal: boolean): ErrorReply | null {
+    const state = this.#state;
+    const { journal } = state.undo;
+    if (!journal?.overdrawn) return null;
+    const { before, records, overdrawn } = journal;
+    state.collections.settle();
+    const growth = state.stateBytes - before.stateBytes;
+    const allowance = markerBytesMax(state, records);
+    const isRelease = allowance > 0 && growth <= allowance;
+    const bytesMax = isRelease ? memoryCeiling(this.#entryBytesMax) : this.#entryBytesMax;
+    if (growth > 0 && state.stateBytes > bytesMax) return errors.STATE_TOO_LARGE;
+    const keysMax = this.#databaseKeysMax + (isRelease ? RELEASE_RESERVE_KEYS : 0);
+    for (const db of overdrawn) {
+      if (state.database(db).size > keysMax && addedKeys(db, records) > 0)
+        return errors.TOO_MANY_KEYS;
     }
-    const isOver =
-      more.bytes > 0 && bytes + more.bytes > Math.max(bounds.bytes, tenantBytes) + reserveBytes;
-    return isOver ? errors.tenantHasBytes(bounds) : null;
+    // A tenant's script has only one database.
+    const db = [...overdrawn].find(isTenantDatabase);
+    return db === undefined ? null : this.#checkTenantAtEnd(db, before, { isRelease, isFinal });
+  }
+
+  #checkTenantAtEnd(
+    db: number,
+    { tenantKeys: keys, tenantBytes: bytes }: UndoJournal["before"],
+    { isRelease, isFinal }: { readonly isRelease: boolean; readonly isFinal: boolean },
+  ): ErrorReply | null {
+    const { quotas } = this.#state;
+    const bounds = quotas.boundsOf(db);
+    if (bounds === null) return errors.TENANT_GONE;
+    const max = isRelease
+      ? quotas.ceilingOf(db, bounds, { keys, bytes })
+      : { keys: quotas.limitOf(db, bounds, "locks"), bytes: quotas.limitOf(db, bounds, "bytes") };
+    if (quotas.keysOf(db) > Math.max(max.keys, keys)) return quotas.errorOf(bounds, "locks");
+    if (quotas.bytesOf(db) > Math.max(max.bytes, bytes)) return quotas.errorOf(bounds, "bytes");
+    if (isRelease && isFinal) quotas.reserveUsed(db, { keys, bytes });
+    return null;
+  }
+
+  /** Returns true if a write that exceeds a limit may proceed, and leaves the decision to {@link checkAtEnd}. */
+  #defers(db: number, growth: number): boolean {
+    const { undo, level, stateBytes } = this.#state;
+    const { journal } = undo;
+    // The lock that Redlock votes form takes its memory after the script has ended.
+    if (journal === null || level < FEATURES.releaseReserve || isRedlockDatabase(db)) return false;
+    if (stateBytes + growth > journal.before.stateBytes + RESERVES_BYTES) return false;
+    (journal.overdrawn ??= new Set()).add(db);
+    return true;
   }
 
   /**
@@ -195,26 +295,23 @@ export class WriteLimits {
   /** Checks `more` additional waiters against the tenant's quota. */
   checkTenantWaiters(db: number, more = 1): ErrorReply | null {
     if (!isTenantDatabase(db)) return null;
-    const bounds = this.ofTenant(db);
+    const { quotas } = this.#state;
+    const bounds = quotas.boundsOf(db);
     if (bounds === null) return errors.TENANT_GONE;
-    return this.#state.waitersIn(db) + more <= bounds.waiters
+    return this.#state.waitersIn(db) + more <= quotas.limitOf(db, bounds, "waiters")
       ? null
-      : errors.tenantHasWaiters(bounds);
+      : quotas.errorOf(bounds, "waiters");
   }
 
   /** Checks a deadline against the tenant's maximum lease. 0 means no expiry. Redis commands use `lease-limit.ts`. */
   checkTenantLease(db: number, deadlineMs: Millis): ErrorReply | null {
-    const bounds = isTenantDatabase(db) ? this.ofTenant(db) : null;
+    const bounds = isTenantDatabase(db) ? this.#state.quotas.boundsOf(db) : null;
     if (bounds === null || bounds.leaseMs === Infinity) return null;
     if (deadlineMs !== 0 && deadlineMs - this.#state.nowMs <= bounds.leaseMs) return null;
     return errors.tenantLeaseTooLong(bounds.name, bounds.leaseMs);
   }
 
-  /**
-   * The usage when the script or transaction began. It may reuse the space that it has freed, even above a limit.
-   * Otherwise a release that leaves a marker key, as Redisson's does, would be rolled back for as long as the limit is
-   * exceeded.
-   */
+  /** The usage when the script or transaction began. It may reuse the space that it has freed, even above a limit. */
   get #reusable(): UndoJournal["before"] {
     const { undo, level } = this.#state;
     const { journal } = undo;

@@ -102,7 +102,7 @@ export class StepDebt {
     execute: () => Reply,
   ): Reply {
     const keyspace = this.#keyspace;
-    const bounds = keyspace.limits.ofTenant(db);
+    const bounds = keyspace.quotas.boundsOf(db);
     if (bounds === null || bounds.rate === Infinity || keyspace.level < FEATURES.tenantWork) {
       return execute();
     }

@@ -94,20 +94,32 @@ function tryAcquire(keyspace: Keyspace, operation: LockAcquireOperation): Reply 
     (own === null ? null : reentryError(keyspace, own, operation));
   if (error !== null) return error;
   if (own !== null && isOwn) {
-    const memoryError = keyspace.limits.checkGrowth(
+    const memoryError = checkRepeat(
+      keyspace,
+      operation,
       repeatBytes(operation, own.holder === null) + takeoverBytes(keyspace, own.holder, operation),
     );
     return memoryError ?? replyToHolder(keyspace, operation, grantAgain(keyspace, own, operation));
   }
   if (own !== null && mode === "shared") {
     const growth = repeatBytes(operation, true) + keyspace.locks.holders.grantBytes(operation);
-    const memoryError = keyspace.limits.checkGrowth(growth);
+    const memoryError = checkRepeat(keyspace, operation, growth);
     return memoryError ?? replyToHolder(keyspace, operation, downgrade(keyspace, own, operation));
   }
   const keys = [key];
   if (item !== null || lock !== null) return grantOrEnqueue(keyspace, operation, keys);
   // The lock is free, and has no queue, delay or options.
   return checkGrantLimits(keyspace, operation, keys) ?? grantNow(keyspace, operation, keys);
+}
+
+/** Checks the memory for a holder's request. A renewal or downgrade may use the reserve, unless it needs a ticket. */
+function checkRepeat(
+  { limits }: Keyspace,
+  request: AcquireRequest,
+  growth: number,
+): ErrorReply | null {
+  const isAdditional = request.kind === "lock-acquire" && (request.async || request.reentrant);
+  return isAdditional ? limits.checkGrowth(growth) : limits.checkReserve(growth);
 }
 
 /**
@@ -185,7 +197,7 @@ function tryAcquireAll(keyspace: Keyspace, operation: LockAcquireAllOperation): 
       ? key.length + keyspace.locks.holders.grantBytes(terms)
       : takeoverBytes(keyspace, holder, terms);
   }
-  const memoryError = keyspace.limits.checkGrowth(growth);
+  const memoryError = checkRepeat(keyspace, operation, growth);
   if (memoryError !== null) return memoryError;
   return grantsReply(
     keyspace,
@@ -414,7 +426,7 @@ function checkGrantLimits(
     const more = reservedBytes + holderBytes + key.length;
     const error =
       item === null
-        ? keyspace.limits.checkString(operation.db, key, null, valueLength, more)
+        ? keyspace.limits.checkValueNow(operation.db, key, null, valueLength, more)
         : keyspace.limits.checkGrowth(more + valueLength);
     if (error !== null) return error;
     reservedBytes = more + valueLength + (item === null ? key.length : 0);

@@ -168,8 +168,12 @@ export function checkTenantGrant(
   const free = locks.filter(({ key }) => keyspace.lookup(db, key) === null);
   const valueLength = mode === "exclusive" ? owner.length : 0;
   let bytes = locks.length * keyspace.locks.holders.holderBytes(mode, terms);
-  for (const { key } of free) bytes += bytesOf(key.length, valueLength);
-  return keyspace.limits.checkTenant(db, { keys: free.length, bytes });
+  let keys = 0;
+  for (const { key } of free) {
+    bytes += bytesOf(key.length, valueLength);
+    if (keyspace.limits.needsQuota(db, key)) keys += 1;
+  }
+  return keyspace.limits.checkTenant(db, { keys, bytes });
 }
 
 export function setGrantLease(keyspace: Keyspace, grant: Grant, deadlineMs: Millis): void {

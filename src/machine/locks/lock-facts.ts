@@ -4,7 +4,7 @@ import type { Millis } from "../../base/ids.ts";
 import { LOCK_RECORD_OVERHEAD_BYTES } from "../../base/limits.ts";
 import type { Item } from "../keyspace/item.ts";
 import { NO_TOKEN_EPOCH } from "../keyspace/item.ts";
-import type { Holder, Lock, Waiter } from "./lock-records.ts";
+import type { Holder, Lock, LockOptions, Waiter } from "./lock-records.ts";
 import { NO_OPTIONS } from "./lock-records.ts";
 
 /** Returns the lock record of an item, or null for a plain key. */
@@ -55,6 +55,16 @@ export function needsRow(lock: Lock): boolean {
     lock.revoke !== null ||
     lock.lastBreak !== null
   );
+}
+
+export function areDefaults({
+  limit,
+  policy,
+  maxTtlMs,
+  delayMs,
+  maxWaiters,
+}: LockOptions): boolean {
+  return limit === 0 && policy === "fifo" && maxTtlMs === 0 && delayMs === 0 && maxWaiters === 0;
 }
 
 /** Returns the earlier of two deadlines, where 0 means no deadline. */

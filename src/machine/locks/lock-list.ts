@@ -11,6 +11,7 @@ import type { RowList } from "../keyspace/row-list.ts";
 import { isPortLock } from "../keyspace/vote-tally.ts";
 import type { LockListOperation } from "./lock-operation.ts";
 import type { Lock } from "./lock-records.ts";
+import { NO_OPTIONS } from "./lock-records.ts";
 import { lockOf } from "./lock-facts.ts";
 import { holderCount, isDataCollection, modeOfOwner } from "./lock-holders.ts";
 import { infoOf, map } from "./lock-view.ts";
@@ -22,7 +23,10 @@ import { infoOf, map } from "./lock-view.ts";
 export function listLocks(keyspace: Keyspace, operation: LockListOperation): Reply {
   const { db, cursor, count, which, through = Infinity } = operation;
   keyspace.collections.settle();
-  const items = which === "queued" ? [] : rowsAfter(keyspace.database(db).rows, cursor, count + 1);
+  const items =
+    which === "queued" || which === "options"
+      ? []
+      : rowsAfter(keyspace.database(db).rows, cursor, count + 1);
   const records = keyspace.locks.records.of(db);
   const locks = which === "held" ? [] : rowsAfter(records, cursor, count + 1);
   const page: Reply[] = [];
@@ -51,7 +55,10 @@ export function listLocks(keyspace: Keyspace, operation: LockListOperation): Rep
       last = record.row;
       const { item: lockItem, queue } = record;
       const isListedElsewhere = which === "all" && lockItem !== null && lockItem.row < record.row;
-      const isRelevant = queue !== null || (lockItem !== null && which === "all");
+      const isRelevant =
+        which === "options"
+          ? record.options !== NO_OPTIONS
+          : queue !== null || (lockItem !== null && which === "all");
       if (!isListedElsewhere && isRelevant) {
         examined += appendIfMatching(keyspace, operation, { item: lockItem, lock: record }, page);
       }
@@ -72,10 +79,10 @@ function appendIfMatching(
   page: Reply[],
 ): number {
   if (item !== null && keyspace.votes.counts(item.db) && !isPortLock(item)) return 0;
-  if (isDataCollection(item)) return 0;
   const holders = holderCount(item);
   // A counter is listed only if requests are queued for its key.
-  if (holders === 0 && (which === "held" || (lock?.queue ?? null) === null)) return 0;
+  const isUnused = holders === 0 && (which === "held" || (lock?.queue ?? null) === null);
+  if (which !== "options" && (isUnused || isDataCollection(item))) return 0;
   const key = item?.key ?? lock?.key ?? "";
   if (match !== null && !matchesGlob(match, key, keyspace.work)) return 0;
   if (owner !== null) {

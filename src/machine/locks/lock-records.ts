@@ -104,6 +104,8 @@ export class Lock extends LockRecord implements ItemLock {
   /** The semaphore's permit limit while it has holders or waiters, and 0 otherwise. */
   limit = 0;
   options: LockOptions = NO_OPTIONS;
+  /** The state in which `OptionUsage` has counted the options. */
+  countedOptions: "none" | "held" | "free" = "none";
   /** The lock cannot be acquired until after this group time. 0 means no delay. */
   delayUntilMs: Millis = 0;
   revoke: LockNotice | null = null;

@@ -22,7 +22,15 @@ import type { RowLedger } from "../row-ledger.ts";
 import { NOT_STORED } from "../row-ledger.ts";
 import { findPlace, isFirst, isVacant } from "./polling/find-place.ts";
 import { HolderTable } from "./holder-table.ts";
-import { earlier, inOrder, lockOf, locksOf, recordBytes, needsRow } from "./lock-facts.ts";
+import {
+  areDefaults,
+  earlier,
+  inOrder,
+  lockOf,
+  locksOf,
+  recordBytes,
+  needsRow,
+} from "./lock-facts.ts";
 import type { Ending, KeyspacePort } from "./keyspace-port.ts";
 import { ElementQueues } from "./pops/element-queues.ts";
 import { LockLedger } from "./lock-ledger.ts";
@@ -30,6 +38,7 @@ import { LockNotifier } from "./lock-notifier.ts";
 import type { DeadlockRecord, Holder, LockOptions, Place, Waiter } from "./lock-records.ts";
 import { ElementQueue, Lock, NO_OPTIONS } from "./lock-records.ts";
 import { alreadyHolds, nextInLine } from "./next-in-line.ts";
+import { OptionUsage } from "./option-usage.ts";
 import { isNxRequest } from "./polling/nx-request.ts";
 import { SequenceTable } from "./sequence-table.ts";
 import { SessionTable } from "./session-table.ts";
@@ -46,6 +55,7 @@ export class LockTable {
   readonly holders: HolderTable;
   readonly waiters: WaiterTable;
   readonly elements: ElementQueues;
+  readonly optionUsage = new OptionUsage();
   /** For each database, the locks whose keys do not currently exist, such as free locks with waiters. */
   readonly absent = new PerDatabase(() => new KeyMap<Lock>());
   /** For each database, the locks that have their own checkpoint row. */
@@ -155,15 +165,16 @@ export class LockTable {
     if (records === null) return;
     const { mode, used, limit, options, delayUntilMs, revoke, lastBreak } = lock;
     const image = { mode, used, limit, options, delayUntilMs, revoke, lastBreak };
-    records.push({ kind: "other", undo: () => Object.assign(lock, image) });
+    records.push({
+      kind: "other",
+      undo: () => this.optionUsage.update(Object.assign(lock, image)),
+    });
   }
 
   setOptions(lock: Lock, options: LockOptions): void {
     this.change(lock);
-    const { limit, policy, maxTtlMs, delayMs, maxWaiters } = options;
-    const isNone =
-      limit === 0 && policy === "fifo" && maxTtlMs === 0 && delayMs === 0 && maxWaiters === 0;
-    lock.options = isNone ? NO_OPTIONS : options;
+    lock.options = areDefaults(options) ? NO_OPTIONS : options;
+    this.optionUsage.update(lock);
   }
 
   /** Returns the deadline of a lease that starts now, limited by the lock's MAXTTL. 0 means no expiry. */
@@ -442,23 +453,28 @@ export class LockTable {
   #link(lock: Lock, item: Item): void {
     lock.item = item;
     item.lock = lock;
-    this.waiters.reserve(lock);
+    this.#itemChanged(lock);
     this.ledger.undoable(() => {
       lock.item = null;
       item.lock = null;
-      this.waiters.reserve(lock);
+      this.#itemChanged(lock);
     });
   }
 
   #unlink(lock: Lock, item: Item): void {
     lock.item = null;
     item.lock = null;
-    this.waiters.reserve(lock);
+    this.#itemChanged(lock);
     this.ledger.undoable(() => {
       lock.item = item;
       item.lock = lock;
-      this.waiters.reserve(lock);
+      this.#itemChanged(lock);
     });
+  }
+
+  #itemChanged(lock: Lock): void {
+    this.waiters.reserve(lock);
+    this.optionUsage.update(lock);
   }
 
   #addAbsent(lock: Lock): void {
@@ -614,6 +630,7 @@ export class LockTable {
     if (lock.item !== null) lock.item.lock = null;
     Object.assign(lock, { item: null, options: NO_OPTIONS, delayUntilMs: 0 });
     Object.assign(lock, { revoke: null, lastBreak: null });
+    this.optionUsage.update(lock);
     this.#dropLock(lock);
   }
 
@@ -631,6 +648,7 @@ export class LockTable {
   }
 
   restoreLock(lock: Lock): void {
+    this.optionUsage.update(lock);
     this.records.of(lock.db).append(lock);
   }
 
@@ -649,7 +667,7 @@ export class LockTable {
       this.absent.of(lock.db).remove(lock.key);
       lock.item = item;
       item.lock = lock;
-      this.waiters.reserve(lock);
+      this.#itemChanged(lock);
     } else if (lock.exclusiveHolder !== null || lock.sharedHolders !== null) {
       return false;
     }

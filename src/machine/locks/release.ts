@@ -35,8 +35,8 @@ import type {
 import { wakeRedissonWaiters } from "./libraries/library-keys.ts";
 import { holderCount, holdersOf, isDataCollection } from "./lock-holders.ts";
 import type { Holder } from "./lock-records.ts";
-import { inOrder, lockOf } from "./lock-facts.ts";
-import { Place } from "./lock-records.ts";
+import { areDefaults, inOrder, lockOf } from "./lock-facts.ts";
+import { NO_OPTIONS, Place } from "./lock-records.ts";
 import { isNxRequest } from "./polling/nx-request.ts";
 import { endAttempt } from "./polling/places.ts";
 
@@ -54,7 +54,8 @@ export function releaseGrant(keyspace: Keyspace, { item, holder }: Grant): void 
 export function release(keyspace: Keyspace, operation: LockReleaseOperation): Reply {
   const grant = findGrant(keyspace, operation);
   if (grant === null) return 0;
-  const { holder } = grant;
+  const { item, holder } = grant;
+  keyspace.undo.records?.push({ kind: "released", item });
   if (holder !== null && holder.holds > 1 && !operation.all) {
     keyspace.locks.holders.change(holder);
     holder.holds -= 1;
@@ -106,28 +107,30 @@ export function renew(keyspace: Keyspace, operation: LockRenewOperation): Reply 
 }
 
 export function setOptions(keyspace: Keyspace, operation: LockSetOptionsOperation): Reply {
-  const { locks } = keyspace;
+  const { locks, limits, quotas } = keyspace;
   const { db, key } = operation;
   const item = keyspace.lookup(db, key);
   const known = locks.find(db, key);
-  if (known === null || known.row === 0) {
-    // The options of a free lock count against the tenant's limit like a held lock.
-    const free = item === null ? 1 + locks.absent.of(db).size : 0;
-    const error =
-      keyspace.limits.checkKeyLengths([key]) ??
-      keyspace.limits.checkGrowth(LOCK_RECORD_OVERHEAD_BYTES + key.length) ??
-      keyspace.limits.checkTenant(db, { keys: free, bytes: 0 });
-    if (error !== null) return error;
+  const old = known?.options ?? NO_OPTIONS;
+  const options = {
+    limit: operation.limit ?? old.limit,
+    policy: operation.policy ?? old.policy,
+    maxTtlMs: operation.maxTtlMs ?? old.maxTtlMs,
+    delayMs: operation.delayMs ?? old.delayMs,
+    maxWaiters: operation.maxWaiters ?? old.maxWaiters,
+  };
+  const bytes = LOCK_RECORD_OVERHEAD_BYTES + key.length;
+  const isNew = known === null || known.row === 0;
+  let error = isNew ? (limits.checkKeyLengths([key]) ?? limits.checkGrowth(bytes)) : null;
+  if (!quotas.countsOptions(db)) {
+    const keys = isNew && item === null ? 1 + locks.absent.of(db).size : 0;
+    error ??= limits.checkTenant(db, { keys, bytes: 0 });
+  } else if (old === NO_OPTIONS && !areDefaults(options)) {
+    error ??= limits.checkTenant(db, { keys: item === null ? 1 : 0, bytes });
   }
+  if (error !== null) return error;
   const lock = locks.lockFor(db, key);
-  const { options } = lock;
-  locks.setOptions(lock, {
-    limit: operation.limit ?? options.limit,
-    policy: operation.policy ?? options.policy,
-    maxTtlMs: operation.maxTtlMs ?? options.maxTtlMs,
-    delayMs: operation.delayMs ?? options.delayMs,
-    maxWaiters: operation.maxWaiters ?? options.maxWaiters,
-  });
+  locks.setOptions(lock, options);
   if (lock.limit !== 0 && lock.options.limit !== 0) lock.limit = lock.options.limit;
   return OK;
 }

@@ -19,6 +19,7 @@ import { MOVES_PAUSE_MS, PACKET_BYTES_MAX, RECEIPTS_MOVED_BYTES_MAX } from "../.
 import type { Reply } from "../../base/reply.ts";
 import { isError, OK } from "../../base/reply.ts";
 import { isItemRow } from "../keyspace/item.ts";
+import { FEATURES } from "../feature-level.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { fenceForPacket } from "../keyspace/redlock-votes.ts";
 import type { Operation, OperationOf } from "../operation.ts";
@@ -211,7 +212,7 @@ function decide(keyspace: Keyspace, { step, from, number, fence }: Decision, tex
   if (last?.number === number) return last.isTaken ? TAKEN : REFUSED;
   const packet = step === "enter" ? decodePacket(text) : null;
   const isTaken = packet !== null && hasRoom(keyspace, packet);
-  if (isTaken) importPacket(keyspace, packet);
+  if (isTaken) keyspace.quotas.receive(() => importPacket(keyspace, packet));
   ownership.change(level, {
     verdicts: { ...ownership.facts.verdicts, [from]: { number, isTaken } },
   });
@@ -219,10 +220,13 @@ function decide(keyspace: Keyspace, { step, from, number, fence }: Decision, tex
 }
 
 /**
- * Checks whether the arriving slots fit. Slots moved for a tenant's multi-key command also count against that
- * tenant's limits, which the tenant could otherwise bypass.
+ * Checks whether the arriving slots fit. A multi-key command may be a release, so its slots may use the reserve.
+ * They count against a tenant's limits only while each group has a fixed share, which the tenant could otherwise bypass.
  */
 function hasRoom(keyspace: Keyspace, { bytes, rows, tiedFor: db }: Packet): boolean {
+  if (db !== undefined && keyspace.level >= FEATURES.pooledQuotas) {
+    return keyspace.limits.checkReserve(bytes) === null;
+  }
   if (keyspace.limits.checkGrowth(bytes) !== null) return false;
   if (db === undefined) return true;
   const keys = rows.filter(isItemRow).length;

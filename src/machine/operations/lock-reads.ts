@@ -1,4 +1,5 @@
 /** Operations that inspect locks without changing them. */
+import { FEATURES } from "../feature-level.ts";
 import { lockDeadlocks, lockEdges } from "../locks/deadlocks/edges.ts";
 import {
   checkToken,
@@ -70,10 +71,11 @@ export const LOCK_LIST = defineOperation({
     match: nullable(pattern),
     /** Lists only locks that this owner holds or waits for, depending on `which`. Null matches any owner. */
     owner: nullable(value),
-    /** Selects locks that have holders, locks that have waiters, or both. */
-    which: oneOf("all", "held", "queued"),
+    /** Selects locks that have holders, waiters, either of them, or options. */
+    which: oneOf("all", "held", "queued", "options"),
   },
 }).implement({
+  level: ({ which }) => (which === "options" ? FEATURES.pooledQuotas : 0),
   isWrite: false,
   isOverAllKeys: true,
   isCostly: ({ match }) => match !== null,

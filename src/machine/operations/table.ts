@@ -42,6 +42,7 @@ import * as lockReads from "./lock-reads.ts";
 import * as locks from "./locks.ts";
 import * as nodeIds from "./node-ids.ts";
 import { oneOfProperties, recordOf } from "./record.ts";
+import * as quotas from "./quotas.ts";
 import * as replicaChecks from "./replica-checks.ts";
 import * as restore from "./restore.ts";
 import * as scripts from "./scripts.ts";
@@ -162,6 +163,7 @@ const TABLE = {
   ...split,
   ...history,
   ...backup,
+  ...quotas,
   ...replicaChecks,
   ...abandon,
   ...restore,

@@ -80,7 +80,8 @@ export class SummarySender {
     if (!this.#hasMajority(group)) return;
     const lastCountsTick = last?.countsTick ?? -Infinity;
     const hasNewSlots = last !== undefined && last.ownership.version !== ownership.version;
-    const counts = (tick - lastCountsTick) * timings.tickMs >= COUNTS_INTERVAL_MS;
+    // Outdated counts would charge moved keys to their tenant twice.
+    const counts = hasNewSlots || (tick - lastCountsTick) * timings.tickMs >= COUNTS_INTERVAL_MS;
     const countsTick = counts ? tick : lastCountsTick;
     this.#terms.set(group.id, { ballot, members, ownership, tick, countsTick });
     const message = messageOf(group, { slots: hasNewSlots, counts });

@@ -312,8 +312,36 @@ suite("machine/moves", (test) => {
     assert.match(textOf(to.apply(set("c", "v", { db }))), "QUOTA");
   });
 
-  test("a tenant cannot exceed its quota with multi-key commands that move its keys to another group", () => {
+  test("keys that a multi-key command needs arrive at full memory and quota, and count only once", () => {
     const [from, to] = pair();
+    const db = FIRST_TENANT_DATABASE;
+    const slots = (key: string) => KeySlots.of([keySlot(db, key)]);
+    from.apply(command(`tenant set t adopt database ${db} id 1 groups 1 locks 2 exact yes`, []));
+    from.move(to, slots("a"));
+    from.apply(set("b", "v", { db }), set("c", "v", { db }));
+    to.apply({ kind: "tenant-usage", tenant: db, locks: 2, waiters: 0, bytes: 0 });
+    from.apply(
+      moveOperation({
+        step: "leave",
+        slots: slots("b").text,
+        to: 1,
+        move: 0,
+        groups: 2,
+        tiedFor: db,
+      }),
+    );
+    const apply = to.machine.apply.bind(to.machine);
+    to.machine.apply = (entry, index) => apply({ ...entry, stateBytesMax: 1 }, index);
+    assert.is(to.enter(from), TAKEN);
+    to.machine.apply = apply;
+
+    assert.match(textOf(to.apply(set("a", "v", { db }))), "QUOTA");
+    assert.is(to.apply({ kind: "delete", db, keys: ["b"] }, set("a", "v", { db })), OK);
+  });
+
+  test("a tenant cannot exceed a fixed share with multi-key commands that move its keys to another group", () => {
+    const level = FEATURES.pooledQuotas - 1;
+    const [from, to] = [new Group(0, { level }), new Group(1, { level })];
     const db = FIRST_TENANT_DATABASE;
     const slots = (key: string) => KeySlots.of([keySlot(db, key)]);
     from.apply(command(`tenant set t adopt database ${db} id 1 groups 1 locks 2`, []));

@@ -21,6 +21,7 @@ import { Violation } from "../checkers/checker.ts";
 import type { Ask } from "../dispatch.ts";
 import type { FaultyWorld } from "../fault-injector.ts";
 import { TAKE, TAKE_SHA } from "../script-engine.ts";
+import { FullTenantClient } from "./full-tenant-client.ts";
 
 const NAME = "a rejected request leaves no lock without a lease";
 
@@ -45,6 +46,7 @@ function expire(key: string, expireMs: number): Operation {
 export class TenantClient {
   readonly #world: FaultyWorld;
   readonly #random: Prng;
+  readonly #full: FullTenantClient;
   #isCreated = false;
   #ownKeys = 0;
   stopped = false;
@@ -52,6 +54,9 @@ export class TenantClient {
   constructor(world: FaultyWorld, random: Prng) {
     this.#world = world;
     this.#random = random;
+    this.#full = new FullTenantClient(world, random.split("full"), (ask, resolve) =>
+      this.#send(ask, resolve, FEATURES.releaseReserve),
+    );
   }
 
   start(): void {
@@ -60,6 +65,7 @@ export class TenantClient {
       if (!this.#isCreated) this.#create();
       else if (this.#random.chance(1, 6)) this.#takeInTwoRequests();
       else this.#act();
+      this.#full.act();
       this.start();
     });
   }

@@ -36,7 +36,7 @@ function pressure({ usage, limits }: Tenant): number {
 }
 
 export function TenantsPage({
-  context: { tenants, cluster, isConfined },
+  context: { tenants, isConfined },
 }: {
   readonly context: Context;
 }): VNode {
@@ -45,69 +45,57 @@ export function TenantsPage({
       <h1 class="unseen">Tenants</h1>
       <Card title="Tenants" source={tenants}>
         {(all) => (
-          <>
-            <Table
-              rows={all.toSorted(
-                (one, other) =>
-                  pressure(other) - pressure(one) ||
-                  one.limits.name.localeCompare(other.limits.name, "en"),
-              )}
-              id={({ limits }) => limits.name}
-              empty={
-                isConfined
-                  ? "This user needs permission for INFO to see the tenant's usage."
-                  : "This cluster has no tenants. TENANT SET creates one."
-              }
-              columns={[
-                {
-                  title: "Tenant",
-                  kind: "name",
-                  cell: (tenant) => (
-                    <>
-                      <a class="text" href={href("", { tenant: tenant.limits.name })}>
-                        {tenant.limits.name}
-                      </a>
-                      {pressure(tenant) === 1 && <span class="badge warning">near a limit</span>}
-                      {pressure(tenant) === 2 && <span class="badge critical">at a limit</span>}
-                    </>
-                  ),
-                },
-                ...USAGE_COLUMNS,
-                { title: "Work", cell: ({ usage }) => `${count(usage.workMs)} ms/s` },
-                {
-                  title: "Queue",
-                  cell: ({ usage }) => (
-                    <>
-                      {count(usage.queued)}
-                      <div class="muted">waited {count(usage.waitedMs)} ms/s</div>
-                    </>
-                  ),
-                },
-                {
-                  title: "Longest lease",
-                  cell: ({ limits }) =>
-                    limits.lease === 0 ? (
-                      <span class="muted">no limit</span>
-                    ) : (
-                      duration(limits.lease)
-                    ),
-                },
-                {
-                  title: "Actions",
-                  kind: "actions",
-                  cell: ({ limits }) => (
-                    <a href={href("locks", { tenant: limits.name })}>Show locks</a>
-                  ),
-                },
-              ]}
-            />
-            {all.length > 0 && cluster.data?.groups.length !== 1 && (
-              <p class="muted">
-                With several groups, each enforces a share of the limits, so a request can be
-                rejected before the total is reached.
-              </p>
+          <Table
+            rows={all.toSorted(
+              (one, other) =>
+                pressure(other) - pressure(one) ||
+                one.limits.name.localeCompare(other.limits.name, "en"),
             )}
-          </>
+            id={({ limits }) => limits.name}
+            empty={
+              isConfined
+                ? "This user needs permission for INFO to see the tenant's usage."
+                : "This cluster has no tenants. TENANT SET creates one."
+            }
+            columns={[
+              {
+                title: "Tenant",
+                kind: "name",
+                cell: (tenant) => (
+                  <>
+                    <a class="text" href={href("", { tenant: tenant.limits.name })}>
+                      {tenant.limits.name}
+                    </a>
+                    {pressure(tenant) === 1 && <span class="badge warning">near a limit</span>}
+                    {pressure(tenant) === 2 && <span class="badge critical">at a limit</span>}
+                  </>
+                ),
+              },
+              ...USAGE_COLUMNS,
+              { title: "Work", cell: ({ usage }) => `${count(usage.workMs)} ms/s` },
+              {
+                title: "Queue",
+                cell: ({ usage }) => (
+                  <>
+                    {count(usage.queued)}
+                    <div class="muted">waited {count(usage.waitedMs)} ms/s</div>
+                  </>
+                ),
+              },
+              {
+                title: "Longest lease",
+                cell: ({ limits }) =>
+                  limits.lease === 0 ? <span class="muted">no limit</span> : duration(limits.lease),
+              },
+              {
+                title: "Actions",
+                kind: "actions",
+                cell: ({ limits }) => (
+                  <a href={href("locks", { tenant: limits.name })}>Show locks</a>
+                ),
+              },
+            ]}
+          />
         )}
       </Card>
     </>
