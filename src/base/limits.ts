@@ -433,8 +433,7 @@ export const RESTRICTED_SCRIPT_STEPS = 100_000;
 export const RESTRICTED_SCRIPTS_MAX = 3;
 
 /**
- * Scripts from a tenant's `SCRIPT LOAD`. At the limit, the oldest script is evicted, because tenants cannot run `SCRIPT
- * FLUSH`.
+ * Scripts from a tenant's `SCRIPT LOAD`. At the limit, the oldest script is evicted.
  *
  * The limit applies per group. Redisson has a few hundred scripts in all.
  */
@@ -610,7 +609,7 @@ export const HEAP_BASE_BYTES = 64 * 1024 * 1024;
 export const OUTSIDE_HEAP_BYTES = 128 * 1024 * 1024;
 
 /**
- * Keys in one database of one group. The in-memory key indexes cannot hold more keys.
+ * Keys in one database of one group. It limits the size of the in-memory key indexes.
  *
  * The memory limit is reached first, unless there is one group and the keys are short.
  */
@@ -633,7 +632,7 @@ export const EVALUATED_SCRIPTS_MAX = 512;
 /** Total size of the cached scripts from EVAL. */
 export const EVALUATED_SCRIPT_BYTES_MAX = 4 * 1024 * 1024;
 
-/** Scripts from `SCRIPT LOAD`. Loaded scripts stay in memory until `SCRIPT FLUSH`, and every group stores a copy. */
+/** Scripts from `SCRIPT LOAD`. At the limit, the oldest is evicted. Every group stores a copy. */
 export const LOADED_SCRIPTS_MAX = 4_096;
 
 /** Total size of the scripts from SCRIPT LOAD in one group. */

@@ -140,9 +140,9 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   {
     code: "OOM",
     meaning:
-      "The memory limit for keys, scripts or subscriptions is reached. Commands that free memory still work.",
+      "The memory limit for keys or subscriptions is reached. Commands that free memory still work.",
     retry: "safe",
-    advice: "Release locks, delete keys, unsubscribe or run SCRIPT FLUSH.",
+    advice: "Release locks, delete keys or unsubscribe.",
   },
   {
     code: "QUOTA",
