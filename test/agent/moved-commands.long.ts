@@ -1,0 +1,155 @@
+/** What a move does to commands without receipts, to client-side caching and to timeouts, in virtual time. */
+import * as assert from "uvu/assert";
+import type { StreamHistory } from "../../src/agent/frames.ts";
+import { LATEST_REVISION } from "../../src/agent/frames.ts";
+import { AGENT_PATIENCE_MS } from "../../src/base/limits.ts";
+import { CALL } from "../sim/script-engine.ts";
+import { suite } from "../support/suite.ts";
+import { OPEN, TestLink, TestNode } from "./test-node.ts";
+
+const INVALIDATE_ALL = ">2\r\n$10\r\ninvalidate\r\n_\r\n";
+const INVALIDATE_K = ">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nk\r\n";
+
+/** Opens a stream whose commands another node has received `ageMs` ago. */
+function resend(
+  node: TestNode,
+  commands: readonly string[],
+  history: Partial<StreamHistory> = {},
+  ageMs = 0,
+): TestLink {
+  const link = new TestLink(node);
+  const data = link.data(...commands);
+  const id = String(node.events.nowUs).padEnd(16, ".");
+  link.send(
+    { kind: "revision", latest: LATEST_REVISION },
+    {
+      ...OPEN,
+      id,
+      resentThrough: data.bytes.length,
+      history: { tiedThrough: 0, waitedMs: 0, ...history },
+    },
+    { ...data, stamp: data.stamp - ageMs },
+  );
+  return link;
+}
+
+const tiesOf = (link: TestLink) => link.frames.filter((frame) => frame.kind === "tie");
+
+suite("commands on a moved stream", (test) => {
+  test("[S8] a command without a receipt, and those behind it, start only once the agent has agreed to stay", () => {
+    const node = new TestNode();
+    node.run("TENANT SET shop");
+    for (const command of [
+      ...["FLUSHDB", "FLUSHALL", "SCRIPT FLUSH", "ACL SETUSER ann", "PAXOS.GROUPS 1"],
+      ...["TENANT CALL shop LOCK.BREAK k", "LOCK.CANCEL 0-1", "LOCK.TICKET 0-1", "LOCK.SESSION"],
+      ...["LOCK.ACQUIRE m me 0 BIND", "CLIENT REPLY ON", "MONITOR"],
+    ]) {
+      const link = resend(node, ["PING", command, "ECHO behind"]);
+      assert.is(link.text, "+PONG\r\n", command);
+
+      link.send(...tiesOf(link));
+      node.pass(100);
+      assert.match(link.text, "behind", command);
+      assert.not.match(link.text, "UNKNOWN", command);
+    }
+  });
+
+  test("the forms of those commands that only report need no tie", () => {
+    const reports = ["PAXOS.GROUPS", "PAXOS.STEPLIMIT", "ACL LOG", "TENANT CALL shop LOCK.INFO k"];
+    const node = new TestNode();
+    node.run("TENANT SET shop");
+    const link = resend(node, [...reports, "ECHO behind"]);
+
+    assert.match(link.text, "behind");
+    assert.not.match(link.text, /^-/m);
+  });
+
+  test("[S8] a command that another node may have started never runs again", () => {
+    const node = new TestNode();
+    node.run("SET k 1");
+    const history = { tiedThrough: 100 };
+    const bound = resend(node, ["LOCK.ACQUIRE m me 0 BIND", "INCR k"], history);
+
+    assert.equal([bound.text, bound.isStreamClosed], ["", true]);
+    assert.match(resend(node, ["FLUSHDB", "INCR k"], history).text, /^-UNKNOWN.*\r\n:2\r\n$/);
+  });
+
+  test("[S8] a node asks again if it was frozen for so long that the agent may have left", () => {
+    const node = new TestNode();
+    node.run("SET k 1");
+    const link = resend(node, ["FLUSHDB"]);
+    node.freeze(AGENT_PATIENCE_MS);
+    link.send(...tiesOf(link));
+    node.pass(2 * AGENT_PATIENCE_MS);
+    assert.is(node.run("EXISTS k").text, ":1\r\n");
+    assert.is(tiesOf(link).length, 2);
+  });
+
+  test("a tied command runs although the application has closed its side", () => {
+    const link = resend(new TestNode(), ["FLUSHDB"]);
+    link.send({ kind: "end", handle: 1 }, ...tiesOf(link));
+
+    assert.equal([link.text, link.isStreamClosed], ["+OK\r\n", true]);
+  });
+
+  test("a tie that the node has not requested closes the link", () => {
+    const link = resend(new TestNode(), ["PING"]);
+    link.send({ kind: "tie", handle: 1, offset: 6 });
+
+    assert.ok(link.socket.destroyed);
+  });
+
+  test("[S5] OPTIN and OPTOUT continue after a move, even directly after CLIENT CACHING", () => {
+    for (const [before, after] of [
+      [
+        ["CLIENT TRACKING ON OPTIN", "CLIENT CACHING YES"],
+        ["GET k", "GET l"],
+      ],
+      [["CLIENT TRACKING ON OPTOUT"], ["GET k", "CLIENT CACHING NO", "GET l"]],
+    ] as const) {
+      const node = new TestNode();
+      const first = node.run("HELLO 3", ...before);
+      const second = new TestLink(node);
+      second.send(first.resumed(), second.data(...after));
+      node.run("SET k 1", "SET l 1");
+
+      assert.ok(first.outputs.at(-1)?.isResumable);
+      assert.is(second.text.replace("+OK\r\n", ""), `${INVALIDATE_ALL}_\r\n_\r\n${INVALIDATE_K}`);
+    }
+  });
+
+  test("[S5] a reply from a script's receipt is invalidated, because its keys are not tracked", () => {
+    const node = new TestNode();
+    const [first, second] = [new TestLink(node), new TestLink(node)];
+    first.send(OPEN, first.data("HELLO 3", "CLIENT TRACKING ON OPTOUT"));
+    const script = first.data(`EVAL "${CALL}" 1 k get k`);
+    const open = first.resumed(script.bytes.length);
+    first.send(script);
+    second.send(open, script);
+
+    assert.is(second.text, `${INVALIDATE_ALL}_\r\n${INVALIDATE_ALL}`);
+  });
+
+  test("a move does not restart the timeout of a request", () => {
+    const node = new TestNode(3);
+    node.run("SET other 1");
+    node.freezePeers(2_000);
+    const late = resend(node, ["INCR k", "GET k"], { waitedMs: 4_000 }, 4_000);
+    const wasQueued = resend(node, ["INCR l"], { waitedMs: 0 }, 4_000);
+    node.pass(900);
+    assert.is(late.text, "");
+    node.pass(200);
+    const expired = /^-UNKNOWN.*\r\n-TRYAGAIN.*\r\n$/;
+    assert.match(late.text, expired);
+
+    node.pass(4_000);
+    assert.match(late.text, expired);
+    assert.is(wasQueued.text, ":1\r\n");
+    late.send(late.data("INCR l"));
+    assert.match(late.text, /\n:2\r\n$/);
+  });
+
+  test("an overdue request still gets its result from a node that works", () => {
+    assert.is(resend(new TestNode(), ["INCR k"], { waitedMs: 9_000 }, 9_000).text, ":1\r\n");
+  });
+});

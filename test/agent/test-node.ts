@@ -1,0 +1,158 @@
+/** A simulated node, and links on which a test sends the frames of an agent. */
+import type { AgentFrame, NodeFrame, OpenFrame, OutFrame } from "../../src/agent/frames.ts";
+import {
+  decodeNodeFrame,
+  FrameSplitter,
+  LINK_ACCEPTED,
+  LINK_REQUEST,
+  NODE_FRAME_BYTES_MAX,
+  writeFrame,
+} from "../../src/agent/frames.ts";
+import { present } from "../../src/base/assert.ts";
+import { ByteWriter } from "../../src/base/bytes.ts";
+import { Prng } from "../../src/base/prng.ts";
+import { DEFAULT_TIMINGS } from "../../src/group/timings.ts";
+import { drawShape } from "../sim/agents/scenario.ts";
+import { SimCluster } from "../sim/disaster/sim-cluster.ts";
+import { EventQueue } from "../sim/event-queue.ts";
+import { FrontEnd } from "../sim/real-clients/front-end.ts";
+import { SimSocket } from "../sim/real-clients/sim-link.ts";
+import { drawSwarm } from "../sim/swarm.ts";
+import { Tally } from "../sim/tally.ts";
+import { Trace } from "../sim/trace.ts";
+
+const NOTHING = new Uint8Array();
+
+export const OPEN: OpenFrame = {
+  ...{ kind: "open", handle: 1, id: "0123456789abcdef", port: 0, login: null },
+  ...{ state: NOTHING, cursor: NOTHING, restart: 0, answered: 0, resentThrough: 0 },
+};
+
+export class TestNode {
+  readonly events = new EventQueue();
+  readonly #cluster: SimCluster;
+  #frontEnd: FrontEnd | null = null;
+
+  /** The links lead to the last of the `nodes`. */
+  constructor(nodes = 1) {
+    const random = new Prng("node");
+    const shape = {
+      ...drawShape(random, "single"),
+      nodes,
+      groups: 1,
+      placement: "off" as const,
+    };
+    const swarm = drawSwarm(random, shape);
+    const parts = {
+      events: this.events,
+      tally: new Tally(),
+      trace: new Trace("off", () => undefined),
+    };
+    this.#cluster = new SimCluster(parts, swarm, random, { timings: DEFAULT_TIMINGS });
+    this.#cluster.frontEnd = (node) => {
+      const frontEnd = new FrontEnd(node, swarm, 0);
+      if (node.id === nodes) this.#frontEnd = frontEnd;
+      return frontEnd;
+    };
+    this.#cluster.start();
+    this.pass(2_000);
+  }
+
+  get frontEnd(): FrontEnd {
+    return present(this.#frontEnd, "the node has started");
+  }
+
+  pass(ms: number): void {
+    this.events.runUntil(this.events.nowUs + ms * 1000);
+  }
+
+  freeze(ms: number): void {
+    this.frontEnd.process.pause(ms * 1000);
+  }
+
+  freezePeers(ms: number): void {
+    for (const node of this.#cluster.nodes.slice(0, -1)) node.process?.pause(ms * 1000);
+  }
+
+  /** From now on, each pipelined command takes `ms`. */
+  slowDownCommands(ms: number): void {
+    const { clock } = present(this.#cluster.nodes[0], "the cluster has a node");
+    const read = clock.monotonicMs.bind(clock);
+    const { frontEnd } = this;
+    clock.monotonicMs = () => read() + frontEnd.busyMs;
+    frontEnd.intake.isBacklogged = () => ((frontEnd.busyMs += ms), false);
+  }
+
+  /** Runs commands on a new stream, and returns its link. */
+  run(...commands: readonly string[]): TestLink {
+    const link = new TestLink(this);
+    link.send({ ...OPEN, id: String(this.events.nowUs).padEnd(16, ".") }, link.data(...commands));
+    return link;
+  }
+}
+
+export class TestLink {
+  readonly frames: NodeFrame[] = [];
+  readonly socket: SimSocket;
+  readonly #node: TestNode;
+
+  constructor(node: TestNode) {
+    const { frontEnd } = node;
+    const splitter = new FrameSplitter(NODE_FRAME_BYTES_MAX);
+    const received = (text: string): void => {
+      const bytes = Buffer.from(
+        this.frames.length === 0 ? text.slice(LINK_ACCEPTED.length) : text,
+        "latin1",
+      );
+      splitter.push(
+        bytes,
+        (body) => this.frames.push(present(decodeNodeFrame(body), "a valid frame")) > 0,
+      );
+    };
+    this.#node = node;
+    this.socket = new SimSocket(frontEnd.process, { received, ended: () => undefined });
+    frontEnd.process.post(0, () => frontEnd.acceptRemote(this.socket));
+    this.#write(Buffer.from(LINK_REQUEST));
+  }
+
+  get outputs(): OutFrame[] {
+    return this.frames.filter((frame) => frame.kind === "out");
+  }
+
+  get text(): string {
+    return Buffer.concat(this.outputs.map(({ bytes }) => bytes)).toString("latin1");
+  }
+
+  get isStreamClosed(): boolean {
+    return this.frames.some(({ kind }) => kind === "close");
+  }
+
+  /** The frame with which an agent would resume the stream on another link. */
+  resumed(resentBytes = 0): OpenFrame {
+    const { outputs } = this;
+    const { restart = 0, answered = 0 } = outputs.at(-1) ?? {};
+    const state = outputs.findLast((frame) => frame.state !== null)?.state ?? NOTHING;
+    const cursor = outputs.findLast((frame) => frame.cursor !== null)?.cursor ?? NOTHING;
+    return { ...OPEN, state, cursor, restart, answered, resentThrough: answered + resentBytes };
+  }
+
+  data(...commands: readonly string[]): Extract<AgentFrame, { kind: "data" }> {
+    const stamp = this.frames.find((frame) => frame.kind === "status")?.stamp ?? 0;
+    const bytes = Buffer.from(commands.map((command) => `${command}\r\n`).join(""), "latin1");
+    return { kind: "data", handle: 1, stamp, answered: 0, bytes };
+  }
+
+  send(...frames: readonly AgentFrame[]): void {
+    const writer = new ByteWriter();
+    for (const frame of frames) writeFrame(writer, frame);
+    this.#write(Buffer.from(writer.take()));
+  }
+
+  #write(bytes: Buffer): void {
+    this.#node.frontEnd.process.post(
+      0,
+      () => this.socket.destroyed || this.socket.emit("data", bytes),
+    );
+    this.#node.pass(20);
+  }
+}
