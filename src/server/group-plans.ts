@@ -48,11 +48,7 @@ export function sendToAll(node: NodeCore, plan: EveryGroupPlan, sink: RoutedSink
 }
 
 export function runSteps(node: NodeCore, { first, next }: StepsPlan, sink: RoutedSink): void {
-  // Any step may write.
-  if (isResent(sink.context)) {
-    sink.resolve(RESEND_UNKNOWN);
-    return;
-  }
+  if (rejectsResend(first.operation, sink)) return;
   const step: RoutedSink = {
     context: onBehalfOf(sink),
     resolve: (reply) => {

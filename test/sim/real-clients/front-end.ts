@@ -107,6 +107,7 @@ export class FrontEnd implements NodeFrontEnd {
   serve(core: NodeCore, locks: LockPlans): void {
     const [server, settings] = [this.#server, this.#settings];
     this.onServe(core);
+    server.tracking.connect(core.events);
     new LockChannels(server.pubsub, core.events);
     new EventMessages(core.events, server.pubsub, settings.values.keyEvents);
     const port = createServerPort({
