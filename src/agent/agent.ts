@@ -1,6 +1,8 @@
 /** The agent: assigns the application's connections to links, and moves them when a node fails. See `README.md`. */
 import type { Millis } from "../base/ids.ts";
 import { AGENT_PATIENCE_MS } from "../base/limits.ts";
+import type { Following } from "./address-list.ts";
+import { AddressList } from "./address-list.ts";
 import { LATE_MS } from "./frames.ts";
 import { Judge, TROUBLE_TEXTS } from "./judge.ts";
 import type { Link } from "./link.ts";
@@ -67,7 +69,7 @@ export class Agent {
   #isStopped = false;
 
   /** Starts to dial `addresses`, which must not be empty. The nodes need not be reachable yet. */
-  constructor(addresses: readonly string[], ports: AgentPorts) {
+  constructor(addresses: readonly string[], ports: AgentPorts, following: Following = {}) {
     this.#ports = ports;
     this.#vacancy = { from: null, reason: "it is ready", sinceMs: ports.clock.monotonicMs() };
     this.#streamOwner = {
@@ -90,11 +92,16 @@ export class Agent {
         this.#stopIfDone();
       },
     };
-    this.#links = new Links<Stream>(addresses, ports, {
+    this.#links = new Links<Stream>(new AddressList(addresses, following), ports, {
       changed: () => {
         const nowMs = ports.clock.monotonicMs();
         this.#choose(nowMs);
         if (this.#links.open().some((link) => link.isLate(nowMs))) this.#schedule(TICK_MS.busy);
+      },
+      current: () => this.#current,
+      hasRelays: (address) => this.#relaysTo(address).length > 0,
+      silent: (address) => {
+        for (const relay of this.#relaysTo(address)) relay.closeIfSilent();
       },
       lost: (link, problem) => {
         if (link === this.#current) this.#vacate(problem);
@@ -128,6 +135,12 @@ export class Agent {
       ended: () => connection.events.ended(),
       failed: (problem) => connection.events.failed(problem),
     };
+  }
+
+  /** Replaces the configured addresses, which must not be empty. The old ones stay in use until a new one works. */
+  configure(addresses: readonly string[], followsNodes: boolean): void {
+    this.#links.configure(addresses, followsNodes);
+    this.#schedule(TICK_MS.busy);
   }
 
   /** Writes the pending frames now, instead of at the end of the event loop iteration. */
@@ -175,6 +188,10 @@ export class Agent {
     }
   }
 
+  #relaysTo(address: string): Relay[] {
+    return [...this.#relays].filter((relay) => relay.address === address);
+  }
+
   #startRelay(stream: Stream, address: string): void {
     const connection = this.#streams.get(stream);
     if (connection === undefined) return;
@@ -212,10 +229,11 @@ export class Agent {
     this.#timer = null;
     if (this.#isStopped) return;
     const nowMs = this.#ports.clock.monotonicMs();
-    const isSettled = this.#links.maintain(nowMs, this.#current);
+    const isSettled = this.#links.maintain(nowMs);
     this.#judge.tick(nowMs);
     const hasTrouble = this.#leaveTroubledLinks(nowMs);
     this.#choose(nowMs);
+    this.#leaveRetiredLinks(nowMs);
     this.#considerReturn(nowMs);
     for (const [stream, sinceMs] of this.#homeless) {
       if (nowMs - sinceMs < AGENT_PATIENCE_MS) break;
@@ -277,6 +295,28 @@ export class Agent {
       moveAll([...link.streams.values()].filter(({ isResumable }) => isResumable));
     }
     return hasTrouble;
+  }
+
+  #leaveRetiredLinks(nowMs: Millis): void {
+    const retired = this.#links.retired();
+    if (retired.size === 0 || this.#current === null) return;
+    if (retired.has(this.#current)) {
+      const next = this.#targetsOfMoves(nowMs).find(
+        (link) => !retired.has(link) && this.#judge.works(link, nowMs),
+      );
+      if (next === undefined) return;
+      this.#vacate("it is no longer listed");
+      this.#use(next);
+    }
+    for (const [{ streams }, sinceMs] of retired) {
+      // Most streams leave after their next reply, and then send nothing twice.
+      const isOverdue = nowMs - sinceMs >= AGENT_PATIENCE_MS;
+      moveAll(
+        [...streams.values()].filter(
+          (each) => each.isResumable && (isOverdue || !each.hasRequests),
+        ),
+      );
+    }
   }
 
   /** Finds a link for new streams if there is none, or if its node is leaving. That node dismisses its streams itself. */

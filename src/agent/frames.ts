@@ -4,6 +4,7 @@
  * The agent sends {@link LINK_REQUEST} to a client port, and the node replies with {@link LINK_ACCEPTED} or a RESP
  * error. Both sides then exchange frames: the size of the body as a little-endian u32, the frame's code, and its fields.
  */
+import { parseEndpoint } from "../base/address.ts";
 import { unreachable } from "../base/assert.ts";
 import { ByteReader, ByteWriter } from "../base/bytes.ts";
 import { STREAM_ID_BYTES } from "../base/command-name.ts";
@@ -137,6 +138,8 @@ export type AgentFrame =
   | (OnStream & { readonly kind: "leave" })
   /** Selects the interval of heartbeats. The agent watches a link while it expects messages or late replies there. */
   | { readonly kind: "watch"; readonly isWatched: boolean }
+  /** Requests a `nodes` frame, and another after each change. Since revision 2. */
+  | { readonly kind: "follow" }
   /** Requests a `status` frame. It is urgent if the agent is waiting for replies or doubts a link. */
   | { readonly kind: "probe"; readonly isUrgent: boolean };
 
@@ -204,11 +207,22 @@ export interface HeartbeatFrame {
   readonly status: StatusFrame;
 }
 
+export interface NodesFrame {
+  readonly kind: "nodes";
+  /** After a split, this frame can precede the first status with the new ID. */
+  readonly cluster: string;
+  /** The TLS client addresses of the cluster's nodes. Empty during a split. */
+  readonly addresses: readonly string[];
+  /** The clusters from which splits have separated this one. */
+  readonly splitClusters: readonly string[];
+}
+
 export type NodeFrame =
   | RevisionFrame
   | OutFrame
   | PartFrame
   | TieFrame
+  | NodesFrame
   | CreditFrame
   | CloseFrame
   | StatusFrame
@@ -229,6 +243,8 @@ const CODES = {
   heartbeat: 20,
   watch: 21,
   tie: 14,
+  follow: 11,
+  nodes: 12,
 };
 
 const OUT_FLAGS = { isResumable: 1, isListening: 2, hasState: 4, hasCursor: 8 };
@@ -267,6 +283,12 @@ export function writeFrame(writer: ByteWriter, frame: AgentFrame | NodeFrame): v
     case "tie":
       writer.varint(frame.offset);
       break;
+    case "nodes":
+      writer.text(frame.cluster);
+      writeTexts(writer, frame.addresses);
+      writeTexts(writer, frame.splitClusters);
+      break;
+    case "follow":
     case "end":
     case "leave":
       break;
@@ -335,6 +357,11 @@ function writeStatus(writer: ByteWriter, frame: StatusFrame): void {
   writer.varint(frame.stalledMs);
 }
 
+function writeTexts(writer: ByteWriter, texts: readonly string[]): void {
+  writer.u8(texts.length);
+  for (const text of texts) writer.text(text);
+}
+
 function writeSized(writer: ByteWriter, bytes: Uint8Array): void {
   writer.varint(bytes.length);
   writer.bytes(bytes);
@@ -357,6 +384,7 @@ export function decodeNodeFrame(body: Uint8Array): NodeFrame | null {
 function readAgentFrame(reader: ByteReader): AgentFrame | null {
   const code = reader.u8();
   if (code === CODES.watch) return { kind: "watch", isWatched: readFlag(reader) };
+  if (code === CODES.follow) return { kind: "follow" };
   if (code === CODES.probe) return { kind: "probe", isUrgent: readFlag(reader) };
   const handle = reader.varint();
   switch (code) {
@@ -417,6 +445,7 @@ function readNodeFrame(reader: ByteReader): NodeFrame | null {
     const status = readStatus(reader);
     return status && { kind: "heartbeat", status };
   }
+  if (code === CODES.nodes) return readNodes(reader);
   if (code === CODES.status) return readStatus(reader);
   const handle = reader.varint();
   switch (code) {
@@ -471,6 +500,17 @@ function readStatus(reader: ByteReader): StatusFrame | null {
     stamp: reader.varint(),
     stalledMs: reader.varint(),
   };
+}
+
+function readNodes(reader: ByteReader): NodesFrame | null {
+  const readTexts = (): string[] => Array.from({ length: reader.u8() }, () => reader.text());
+  const frame: NodesFrame = {
+    kind: "nodes",
+    cluster: reader.text(),
+    addresses: readTexts(),
+    splitClusters: readTexts(),
+  };
+  return frame.addresses.every((address) => parseEndpoint(address).ok) ? frame : null;
 }
 
 function readFlag(reader: ByteReader): boolean {

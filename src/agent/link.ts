@@ -1,7 +1,7 @@
 /** The agent's side of one link: it carries the frames of streams, and measures how the node responds. */
 import { ByteWriter, latin1 } from "../base/bytes.ts";
 import type { Millis, WallMillis } from "../base/ids.ts";
-import type { AgentFrame, CloseFrame, OutFrame, StatusFrame } from "./frames.ts";
+import type { AgentFrame, CloseFrame, NodesFrame, OutFrame, StatusFrame } from "./frames.ts";
 import {
   decodeNodeFrame,
   FrameSplitter,
@@ -42,6 +42,7 @@ export interface LinkedStream {
 export interface LinkOwner {
   /** Called with the link's first status too. */
   statusCame(previous: StatusFrame | null): void;
+  nodesCame(): void;
   /** `problem` is null if the node runs a release without links. */
   closed(problem: string | null): void;
 }
@@ -53,6 +54,8 @@ export class Link<Stream extends LinkedStream> {
   status: StatusFrame | null = null;
   /** The revision of the frames that both sides know. It is final once the link has a status. */
   revision: number = REVISIONS.v0_11;
+  /** The latest answer to {@link requestNodes}. */
+  nodes: NodesFrame | null = null;
   /** When the last bytes arrived, or else when the link was dialled. */
   heardAtMs: Millis;
   /** An estimate that ignores delays, because those of a busy node would make the agent too patient. */
@@ -64,6 +67,7 @@ export class Link<Stream extends LinkedStream> {
   #heartbeatBytes = 0;
   #statusAtMs: Millis = 0;
   #nextHandle = 1;
+  #hasRequestedNodes = false;
   #isClosed = false;
   #isFlushScheduled = false;
   #greeting: ReplyLine | null = new ReplyLine();
@@ -119,6 +123,17 @@ export class Link<Stream extends LinkedStream> {
   /** Returns the node's time. The agent's own wall clock plays no part. */
   stamp(nowMs: Millis): WallMillis {
     return (this.status?.stamp ?? 0) + Math.floor(nowMs - this.#statusAtMs);
+  }
+
+  /** True once the node has accepted or refused the link. */
+  get isAnswered(): boolean {
+    return this.#greeting === null;
+  }
+
+  requestNodes(): void {
+    if (this.#hasRequestedNodes || this.revision < REVISIONS.v0_13) return;
+    this.#hasRequestedNodes = true;
+    this.send({ kind: "follow" });
   }
 
   /** Returns the stream's handle on this link. */
@@ -216,6 +231,9 @@ export class Link<Stream extends LinkedStream> {
     } else if (frame.kind === "revision") {
       this.revision = Math.min(frame.latest, LATEST_REVISION);
       this.send({ kind: "revision", latest: LATEST_REVISION });
+    } else if (frame.kind === "nodes") {
+      this.nodes = frame;
+      this.#owner.nodesCame();
     } else {
       const stream = this.streams.get(frame.handle);
       if (frame.kind === "out") stream?.output(frame);

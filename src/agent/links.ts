@@ -2,13 +2,16 @@
  * Keeps links to a few nodes of one cluster. Each agent ranks the addresses at random, and links to the first ones
  * that work, so agents spread over the nodes.
  */
-import { backOff } from "../base/backoff.ts";
 import type { Millis } from "../base/ids.ts";
 import { AGENT_PATIENCE_MS } from "../base/limits.ts";
+import type { AddressList } from "./address-list.ts";
+import { ClusterChoice } from "./cluster-choice.ts";
 import type { StatusFrame } from "./frames.ts";
 import type { LinkedStream } from "./link.ts";
 import { Link } from "./link.ts";
 import type { AgentPorts } from "./ports.ts";
+import type { Target } from "./target.ts";
+import { arrangeTargets, markDuplicates, TIERS } from "./target.ts";
 
 /** One link is in use. The others are ready, because a TLS handshake during a failover would cost the nodes too much. */
 const LINKS_WANTED = 3;
@@ -16,27 +19,13 @@ const LINKS_WANTED = 3;
 /** A link that has not answered for this long no longer counts towards {@link LINKS_WANTED}. */
 const DOUBT_MS: Millis = 1_000;
 
-/** The delay before an address is dialled again. It doubles with each failure, up to one of these factors. */
-const REDIAL_MS: Millis = 100;
-const REDIAL_FACTOR_MAX = { withoutNode: 2, usual: 16, olderRelease: 64 };
-
-/** One listed address. */
-interface Target<Stream extends LinkedStream> {
-  readonly address: string;
-  link: Link<Stream> | null;
-  failures: number;
-  failedAtMs: Millis;
-  /** Varies the delay of the next dial, so that the agents of a restarted node do not all return at once. */
-  jitter: number;
-  /** The cluster that the node has last named. */
-  cluster: string | null;
-  /** The problem that was last reported. */
-  problem: string | null;
-  /** True if the node last replied that it has no links. */
-  isOlderRelease: boolean;
-}
-
 export interface LinksOwner<Stream extends LinkedStream> {
+  /** Returns the link for new streams, which stays open. */
+  current(): Link<Stream> | null;
+  /** True if connections are relayed to the address. Its link then stays open, to notice a failure. */
+  hasRelays(address: string): boolean;
+  /** The address has not answered for {@link AGENT_PATIENCE_MS}. */
+  silent(address: string): void;
   /** Called after each status, and when a node turns out to run an older release. */
   changed(): void;
   /** The link is closed. Its streams are still listed in it. */
@@ -48,46 +37,52 @@ export interface LinksOwner<Stream extends LinkedStream> {
 export class Links<Stream extends LinkedStream> {
   readonly #ports: AgentPorts;
   readonly #owner: LinksOwner<Stream>;
+  readonly #addresses: AddressList;
+  readonly #cluster: ClusterChoice;
   /** In the order of preference. */
-  readonly #targets: readonly Target<Stream>[];
-  /** The first cluster that has answered. Using two clusters would give their locks two holders. */
-  #cluster: string | null = null;
-  #clusterHeardAtMs: Millis = 0;
+  #targets: readonly Target<Stream>[] = [];
   /** True once a cluster has had receipts. A node of an older release cannot be one of its members. */
-  #hasHadReceipts = false;
-  /** The clusters that have answered while {@link #cluster} was ready. They are never used. */
-  readonly #foreign = new Set<string>();
-  /** The clusters that a node of {@link #cluster} has become part of, and when that last happened. */
-  readonly #splitOff = new Map<string, Millis>();
+  #hasHadReceipts: boolean;
 
-  constructor(addresses: readonly string[], ports: AgentPorts, owner: LinksOwner<Stream>) {
+  constructor(addresses: AddressList, ports: AgentPorts, owner: LinksOwner<Stream>) {
     this.#ports = ports;
     this.#owner = owner;
-    // A single address may be a load balancer, through which two links can reach different nodes.
-    const listed = addresses.length === 1 ? [...addresses, ...addresses] : addresses;
-    this.#targets = listed
-      .map((address) => ({ address, rank: ports.random() }))
-      .sort((one, other) => one.rank - other.rank)
-      .map(({ address }) => ({
-        ...{ address, link: null, failures: 0, failedAtMs: -Infinity, jitter: 1 },
-        ...{ cluster: null, problem: null, isOlderRelease: false },
-      }));
+    this.#addresses = addresses;
+    this.#cluster = new ClusterChoice(addresses.knownCluster, ports.clock.monotonicMs());
+    this.#hasHadReceipts = addresses.knownCluster !== null;
+    this.#arrange();
+  }
+
+  configure(addresses: readonly string[], followsNodes: boolean): void {
+    this.#addresses.configure(addresses, followsNodes);
+    this.#arrange();
   }
 
   /** Returns the links that can carry streams, in the order of preference. */
   open(): Link<Stream>[] {
-    return this.#targets.flatMap(({ link }) =>
-      link?.status?.hasReceipts === true && link.status.cluster === this.#cluster ? [link] : [],
-    );
+    const [distinct, duplicates]: [Link<Stream>[], Link<Stream>[]] = [[], []];
+    for (const { link, isDuplicate } of this.#targets) {
+      if (link?.status?.hasReceipts === true && link.status.cluster === this.#cluster.id)
+        (isDuplicate ? duplicates : distinct).push(link);
+    }
+    return distinct.concat(duplicates);
+  }
+
+  /** Returns the links that streams should leave because their addresses are no longer listed, and since when. */
+  retired(): Map<Link<Stream>, Millis> {
+    const retired = new Map<Link<Stream>, Millis>();
+    for (const { link, retiredAtMs } of this.#targets)
+      if (link !== null && retiredAtMs !== null) retired.set(link, retiredAtMs);
+    return retired;
   }
 
   /** Returns the address of a node that serves clients, but cannot carry streams. */
   relayAddress(nowMs: Millis): string | null {
-    const serves = ({ link, isOlderRelease }: Target<Stream>): boolean => {
+    const serves = ({ link, isOlderRelease, isConfigured }: Target<Stream>): boolean => {
       if (link !== null && link.silentMs(nowMs) >= DOUBT_MS) return false;
       const status = link?.status ?? null;
-      if (status === null) return isOlderRelease && !this.#hasHadReceipts;
-      return status.state === "ready" && !status.hasReceipts && status.cluster === this.#cluster;
+      if (status === null) return isOlderRelease && isConfigured && !this.#hasHadReceipts;
+      return status.state === "ready" && !status.hasReceipts && status.cluster === this.#cluster.id;
     };
     return this.#targets.find(serves)?.address ?? null;
   }
@@ -107,30 +102,28 @@ export class Links<Stream extends LinkedStream> {
     for (const { link } of this.#targets) link?.probe(nowMs, urgentMs);
   }
 
-  /** Dials and closes links. `current` stays open. Returns false if it should be called again soon. */
-  maintain(nowMs: Millis, current: Link<Stream> | null): boolean {
-    let working = 0;
-    let isSettled = true;
-    for (const target of this.#targets) {
-      const { link } = target;
-      if (link === null) {
-        if (working >= LINKS_WANTED) continue;
-        if (nowMs >= this.#dialAtMs(target, current !== null)) this.#dial(target);
-        // An address that has just failed will probably fail again, so it must not displace a working link.
-        if (target.link !== null && target.failures === 0) working += 1;
-        if (current === null && !target.isOlderRelease) isSettled = false;
-      } else if (link.silentMs(nowMs) >= AGENT_PATIENCE_MS) {
-        link.fail(`no reply for ${AGENT_PATIENCE_MS / 1000} seconds`);
-      } else if (working >= LINKS_WANTED && link !== current && link.streams.size === 0) {
-        target.link = null;
-        link.close();
-      } else if (link.silentMs(nowMs) < DOUBT_MS) {
-        const { status } = link;
-        const isReady = status?.state === "ready" && status.cluster === this.#cluster;
-        if (isReady || (status === null && target.failures === 0)) working += 1;
-      }
+  /** Dials and closes links. Returns false if it should be called again soon. */
+  maintain(nowMs: Millis): boolean {
+    this.#learn();
+    this.#retireUnlisted(nowMs);
+    markDuplicates(this.#targets, (target) => this.#isInUse(target));
+    const hasNode = this.#owner.current() !== null;
+    const targets = this.#targets;
+    if (hasNode && !this.#addresses.doubtsConfigured) this.#keepLinks(targets, nowMs);
+    else {
+      this.#keepLinks(
+        targets.filter(({ tier }) => tier === TIERS.learnt),
+        nowMs,
+      );
+      this.#keepLinks(
+        targets.filter(({ tier }) => tier !== TIERS.learnt),
+        nowMs,
+      );
     }
-    return isSettled;
+    return (
+      hasNode ||
+      targets.every(({ link, isOlderRelease }) => isOlderRelease || link?.isAnswered === true)
+    );
   }
 
   flush(): void {
@@ -138,22 +131,102 @@ export class Links<Stream extends LinkedStream> {
   }
 
   close(): void {
-    for (const target of this.#targets) {
-      target.link?.close();
-      target.link = null;
+    for (const target of this.#targets) target.closeLink();
+    this.#targets = [];
+  }
+
+  #arrange(): void {
+    this.#targets = arrangeTargets(this.#targets, this.#addresses, () => this.#ports.random());
+  }
+
+  /** Takes the list of the node in use. Nodes notice a change at different times, so their lists are not mixed. */
+  #learn(): void {
+    const [addresses, cluster] = [this.#addresses, this.#cluster.id];
+    if (!addresses.followsNodes || cluster === null) return;
+    const open = this.open();
+    for (const link of open) link.requestNodes();
+    const sources = open.filter(
+      ({ nodes, status }) => nodes?.cluster === cluster && status?.state !== "unready",
+    );
+    const nodes =
+      (sources.find((link) => link === this.#owner.current()) ?? sources[0])?.nodes ?? null;
+    if (nodes !== null && addresses.learn(nodes)) this.#arrange();
+    const known = addresses.takeNews(cluster);
+    if (known !== null) this.#ports.report({ kind: "nodes-learnt", known });
+  }
+
+  #retireUnlisted(nowMs: Millis): void {
+    const unlisted = this.#targets.filter(({ tier }) => tier === TIERS.unlisted);
+    if (unlisted.length === 0) return;
+    const hasSuccessor = this.#targets.some(
+      (target) => target.tier !== TIERS.unlisted && this.#isProven(target, nowMs),
+    );
+    for (const target of unlisted) {
+      if (hasSuccessor || this.#cluster.id === null) target.retiredAtMs ??= nowMs;
+      if (target.retiredAtMs === null || this.#isNeeded(target)) continue;
+      target.closeLink();
+      this.#targets = this.#targets.filter((other) => other !== target);
     }
   }
 
-  #dialAtMs(
-    { failures, failedAtMs, jitter, isOlderRelease }: Target<Stream>,
-    hasNode: boolean,
-  ): Millis {
-    const { withoutNode, usual, olderRelease } = REDIAL_FACTOR_MAX;
-    const factorMax = isOlderRelease ? olderRelease : hasNode ? usual : withoutNode;
-    return failedAtMs + jitter * backOff(REDIAL_MS, failures - 1, factorMax);
+  /** Links to the first of the targets that lead to different working nodes. */
+  #keepLinks(targets: readonly Target<Stream>[], nowMs: Millis): void {
+    let [promising, proven] = [0, 0];
+    for (const target of targets) {
+      // The loss of a link can end the agent's last stream, and so complete its stop.
+      if (this.#targets.length === 0) return;
+      const { link } = target;
+      const isWanted = promising < LINKS_WANTED;
+      if (link === null) {
+        const hasRelays = this.#owner.hasRelays(target.address);
+        const dialAtMs = target.dialAtMs(this.#owner.current() !== null, hasRelays);
+        if ((isWanted || hasRelays) && nowMs >= dialAtMs) this.#dial(target);
+      } else if (link.silentMs(nowMs) >= AGENT_PATIENCE_MS) {
+        link.fail(`no reply for ${AGENT_PATIENCE_MS / 1000} seconds`);
+        this.#owner.silent(target.address);
+      } else if (proven >= LINKS_WANTED && !this.#isNeeded(target)) target.closeLink();
+      else if (isWanted && target.isDuplicate && !this.#isInUse(target)) {
+        if (nowMs >= target.replaceAtMs || link.silentMs(nowMs) >= DOUBT_MS) {
+          target.closeLink();
+          target.duplicates += 1;
+          this.#dial(target);
+        }
+      }
+      if (target.isDuplicate) continue;
+      // An address that has just failed will probably fail again.
+      const isDialling =
+        target.link?.status === null &&
+        target.failures === 0 &&
+        target.link.silentMs(nowMs) < DOUBT_MS;
+      if (isDialling || this.#works(target, nowMs)) promising += 1;
+      if (this.#isProven(target, nowMs)) proven += 1;
+    }
+  }
+
+  #works({ link }: Target, nowMs: Millis): boolean {
+    return (
+      link?.status?.state === "ready" &&
+      link.status.cluster === this.#cluster.id &&
+      link.silentMs(nowMs) < DOUBT_MS
+    );
+  }
+
+  /** True if the link could take over every stream, and so may displace another. */
+  #isProven(target: Target, nowMs: Millis): boolean {
+    return this.#works(target, nowMs) && target.link?.isYoung(nowMs) === false;
+  }
+
+  #isInUse({ link }: Target): boolean {
+    return link !== null && (link === this.#owner.current() || link.streams.size > 0);
+  }
+
+  #isNeeded(target: Target): boolean {
+    return this.#isInUse(target) || this.#owner.hasRelays(target.address);
   }
 
   #dial(target: Target<Stream>): void {
+    target.dialledAtMs = this.#ports.clock.monotonicMs();
+    if (target.failures === 0) target.heardAtMs = target.dialledAtMs;
     const link: Link<Stream> = new Link<Stream>(target.address, this.#ports, {
       statusCame: (previous) => {
         target.failures = 0;
@@ -161,6 +234,7 @@ export class Links<Stream extends LinkedStream> {
         this.#checkCluster(target, link, previous);
         this.#owner.changed();
       },
+      nodesCame: () => this.#learn(),
       closed: (problem) => {
         const wasLeaving = link.status?.state === "leaving";
         target.link = null;
@@ -168,6 +242,9 @@ export class Links<Stream extends LinkedStream> {
         target.failedAtMs = this.#ports.clock.monotonicMs();
         target.jitter = 0.5 + this.#ports.random();
         target.isOlderRelease = problem === null;
+        if (link.isAnswered) target.heardAtMs = link.heardAtMs;
+        else if (target.failedAtMs - target.heardAtMs >= AGENT_PATIENCE_MS)
+          this.#owner.silent(target.address);
         if (problem === null && this.#hasHadReceipts)
           this.#report(target, "it does not support agents, so it belongs to another cluster");
         if (problem === null) return this.#owner.changed();
@@ -180,49 +257,48 @@ export class Links<Stream extends LinkedStream> {
 
   #checkCluster(target: Target<Stream>, link: Link<Stream>, previous: StatusFrame | null): void {
     const { cluster = "", state } = link.status ?? {};
+    const [choice, nowMs] = [this.#cluster, link.heardAtMs];
     // A node that is still joining may not know its cluster.
-    if (previous?.cluster !== this.#cluster && cluster !== this.#cluster && state !== "ready")
-      return;
-    const own = (this.#cluster ??= cluster);
+    if (previous?.cluster !== choice.id && cluster !== choice.id && state !== "ready") return;
+    if (choice.id === null && !target.isConfigured) return;
+    const own = (choice.id ??= cluster);
     target.cluster = cluster;
     if (cluster !== own) {
       const hasSplit = previous?.cluster === own;
-      if (hasSplit) {
-        this.#splitOff.set(cluster, link.heardAtMs);
-        this.#foreign.delete(cluster);
+      if (hasSplit) choice.splitOff(cluster, nowMs);
+      if (
+        target.isConfigured &&
+        this.#addresses.mayHaveLeftFor(cluster) &&
+        choice.isConfiguredFor(cluster, this.#targets)
+      ) {
+        choice.splitOff(cluster, nowMs);
+        this.#returnToConfigured();
       }
-      if (!this.#follows(cluster, link.heardAtMs)) {
+      if (!choice.follows(cluster, this.#targets, nowMs)) {
         const problem = `it belongs to cluster ${cluster}, but this agent uses cluster ${own}`;
         if (hasSplit) link.fail(problem);
         else this.#report(target, problem);
         return;
       }
-      this.#cluster = cluster;
+      choice.id = cluster;
+      this.#addresses.forget();
+      this.#arrange();
       this.#ports.report({ kind: "cluster-changed", from: own, to: cluster });
       this.#owner.clusterChanged();
     }
-    this.#clusterHeardAtMs = link.heardAtMs;
+    choice.heardAtMs = nowMs;
+    if (target.isConfigured) this.#addresses.confirm();
     this.#hasHadReceipts ||= link.status?.hasReceipts === true;
     target.problem = null;
   }
 
-  /** Decides whether the agent leaves its cluster for another, of which a node has just answered. */
-  #follows(cluster: string, nowMs: Millis): boolean {
-    const ownStates = this.#targets.flatMap(({ link }) =>
-      link?.status?.cluster === this.#cluster ? [link.status.state] : [],
-    );
-    const splitAtMs = this.#splitOff.get(cluster);
-    // A split gives its leaving nodes a new ID, one after another.
-    const isSplitting = nowMs - (splitAtMs ?? -Infinity) < AGENT_PATIENCE_MS;
-    if (ownStates.includes("ready") && !isSplitting) this.#foreign.add(cluster);
-    // A survivor of a lost cluster may still be running when its successor is restored.
-    if (ownStates.length > 0) return false;
-    const isReplaced =
-      nowMs - this.#clusterHeardAtMs >= AGENT_PATIENCE_MS && !this.#foreign.has(cluster);
-    // After a split, which the agent may have missed, a silent address can belong to the old cluster.
-    const listed = this.#targets.filter((target) => target.cluster === cluster).length;
-    const hasFollowedAll = splitAtMs !== undefined && listed === this.#targets.length;
-    return hasFollowedAll || (isReplaced && 2 * listed > this.#targets.length);
+  /** Learnt nodes must not keep the agent on the wrong side of a split. */
+  #returnToConfigured(): void {
+    this.#addresses.forget();
+    this.#arrange();
+    const others = this.#targets.filter(({ isConfigured }) => !isConfigured);
+    this.#targets = this.#targets.filter(({ isConfigured }) => isConfigured);
+    for (const { link } of others) link?.fail("a split has separated it from the configured nodes");
   }
 
   #report(target: Target<Stream>, problem: string): void {

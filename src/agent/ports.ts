@@ -1,5 +1,6 @@
 /** What the agent needs from its surroundings. `paxlock agent`, the ioredis connector and the simulator supply it. */
 import type { Clock, Scheduler } from "../base/ports.ts";
+import type { KnownNodes } from "./address-list.ts";
 import type { Login } from "./frames.ts";
 
 /** One side of a byte stream, such as a socket. No method calls its {@link PipeEvents} before it returns. */
@@ -41,6 +42,8 @@ export type AgentEvent =
   | { readonly kind: "relaying"; readonly address: string }
   /** The addresses now lead to another cluster. All connections are closed. */
   | { readonly kind: "cluster-changed"; readonly from: string; readonly to: string }
+  /** The cluster has announced other nodes. Pass `known` to the agent's next run. */
+  | { readonly kind: "nodes-learnt"; readonly known: KnownNodes }
   /** The agent has closed a connection that the application was still using. Reported for each connection. */
   | { readonly kind: "connection-closed"; readonly reason: string };
 

@@ -1,4 +1,6 @@
 /** Relays one connection to a cluster that has no receipts yet. It closes when its node fails, and resends nothing. */
+import type { Millis } from "../base/ids.ts";
+import { AGENT_PATIENCE_MS } from "../base/limits.ts";
 import type { Login } from "./frames.ts";
 import type { AgentPorts, Pipe, PipeEvents } from "./ports.ts";
 import { bytesOf, ReplyLine } from "./reply-line.ts";
@@ -13,6 +15,8 @@ export interface RelayOptions {
 }
 
 export class Relay implements PipeEvents {
+  readonly address: string;
+  #heardAtMs: Millis = -Infinity;
   readonly #application: Pipe;
   readonly #node: Pipe;
   readonly #ports: AgentPorts;
@@ -24,6 +28,7 @@ export class Relay implements PipeEvents {
   #isClosed = false;
 
   constructor(application: Pipe, ports: AgentPorts, options: RelayOptions) {
+    this.address = options.address;
     this.#application = application;
     this.#ports = ports;
     this.#onClosed = options.onClosed;
@@ -63,6 +68,14 @@ export class Relay implements PipeEvents {
     this.#close(null);
   }
 
+  /** Call this when the address has stopped answering. Behind a load balancer, the relay's own node may still work. */
+  closeIfSilent(): void {
+    if (this.#ports.clock.monotonicMs() - this.#heardAtMs < AGENT_PATIENCE_MS) return;
+    this.#close(null);
+    const reason = `it was only relayed, and ${this.address} has stopped responding`;
+    this.#ports.report({ kind: "connection-closed", reason });
+  }
+
   #sendHeld(): void {
     for (const bytes of this.#held ?? []) this.#node.write(bytes);
     this.#held = null;
@@ -72,6 +85,7 @@ export class Relay implements PipeEvents {
 
   #replied(bytes: Uint8Array): void {
     if (this.#isClosed) return;
+    this.#heardAtMs = this.#ports.clock.monotonicMs();
     if (this.#held === null) {
       if (!this.#application.write(bytes)) this.#node.pause();
     } else if (this.#loginReply.read(bytes) !== null) {

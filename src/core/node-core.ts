@@ -28,6 +28,7 @@ import { Policies } from "../cluster/policies.ts";
 import { ActivityMeter } from "../cluster/status/activity.ts";
 import { SaturationWatch } from "../cluster/status/saturation.ts";
 import { Admin } from "../cluster/admin.ts";
+import { tlsAddress } from "../cluster/clients/client-address.ts";
 import { ClientService } from "../cluster/clients/client-service.ts";
 import { SentinelMaster } from "../cluster/clients/sentinel-master.ts";
 import { Deadlocks } from "../cluster/deadlocks/deadlocks.ts";
@@ -503,6 +504,7 @@ export class NodeCore implements NodeContext {
       replicas,
       boot,
       reachableGroups: this.outages.reachableGroups,
+      tlsAddress: this.options.clients && tlsAddress(this),
       splits: this.routes.foreign.length,
       stampMs: this.stamps.nowMs(),
       quarantined: this.checks.quarantined,

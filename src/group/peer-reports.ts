@@ -26,6 +26,8 @@ export interface NodeReport {
   readonly health: HealthReport | null;
   /** Null from releases before 0.10.0, and while the node is disconnected or has nothing to report. */
   readonly clients?: ClientReport | null;
+  /** The node's TLS address for clients, or an empty string. Undefined from releases before 0.13.0. */
+  readonly tlsAddress?: string | undefined;
   /** The node's memory limit for keys and values. */
   readonly stateBytesMax: number;
   /** The request rates of tenants, encoded by `server/tenants/tenant-rates.ts`. */
@@ -77,6 +79,7 @@ export class PeerReports {
       diskFailure: fields.get("disk-failure") ?? "",
       health: parseHealth(fields.get("health")),
       clients: parseClientReport(fields.get("clients")),
+      tlsAddress: fields.get("tls-address"),
       stateBytesMax: stateBytesMax > 0 ? stateBytesMax : Infinity,
       tenantDemand: fields.get("tenant-demand") ?? "",
       activity: fields.get("activity") ?? "",
@@ -210,6 +213,7 @@ export function reportMessage(report: NodeReport): AdminMessage {
   const args = [REPORT, "disk-failure", diskFailure, "state-bytes-max", String(stateBytesMax)];
   if (report.health !== null) args.push("health", encodeHealth(report.health));
   if (report.clients) args.push("clients", encodeClientReport(report.clients));
+  if (report.tlsAddress !== undefined) args.push("tls-address", report.tlsAddress);
   if (tenantDemand !== "") args.push("tenant-demand", tenantDemand);
   if (report.activity !== "") args.push("activity", report.activity);
   if (report.fingerprints) args.push("fingerprints", report.fingerprints);

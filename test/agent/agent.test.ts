@@ -395,6 +395,25 @@ suite("agent: relaying", (test) => {
       );
     });
 
+    for (const isUpgraded of [false, true]) {
+      test(`a relay to a node ${title} survives a delay but not a freeze, ${isUpgraded ? "after" : "before"} the upgrade`, () => {
+        const { cluster, client } = started(prepare, 5);
+        const used = cluster.nodes.find((node) => node.relayed !== "");
+        for (const node of isUpgraded ? cluster.nodes : []) {
+          node.isOlderRelease = false;
+          node.become({ hasReceipts: true });
+        }
+        cluster.pass(20_000);
+        for (const node of cluster.nodes) node.freeze(node === used ? 3_000 : 12_000);
+        cluster.pass(15_000);
+        assert.not(client.isClosed);
+
+        used?.freeze(60_000);
+        cluster.pass(AGENT_PATIENCE_MS + 3_000);
+        assert.ok(client.isClosed);
+      });
+    }
+
     test(`a relay to a node ${title} sends nothing before the agent's login has succeeded`, () => {
       const { cluster, agent } = started(prepare);
       agent.login = { user: "ann", password: "secret" };

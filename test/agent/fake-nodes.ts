@@ -1,4 +1,5 @@
 /** A real agent in virtual time, with scripted nodes that echo their input. */
+import type { Following } from "../../src/agent/address-list.ts";
 import { Agent } from "../../src/agent/agent.ts";
 import type {
   AgentFrame,
@@ -27,11 +28,15 @@ import { SimProcess } from "../sim/host/process.ts";
 
 const DELAY_US = 200;
 
+/** The address at which {@link FakeCluster.balance} picks the node. */
+export const BALANCER = "balancer";
+
 const ignore = (): void => undefined;
 
 const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString("latin1");
 
 export class FakeNode {
+  readonly id: number;
   readonly address: string;
   readonly process: SimProcess;
   status: Pick<StatusFrame, "cluster" | "state" | "hasReceipts" | "stalledMs"> = {
@@ -47,12 +52,15 @@ export class FakeNode {
   readonly opened: OpenFrame[] = [];
   /** What has arrived outside of links. */
   relayed = "";
+  #list: NodeFrame | null = null;
+  readonly #followers: ((frame: NodeFrame) => void)[] = [];
   readonly #resets = new Set<() => void>();
   readonly #reporters: ((isReply: boolean) => void)[] = [];
   /** The connections that their agent has not closed. */
   readonly #open = new Set<PipeEvents>();
 
-  constructor(address: string, events: EventQueue) {
+  constructor(id: number, address: string, events: EventQueue) {
+    this.id = id;
     this.address = address;
     this.process = new SimProcess(events, { turnUs: 0 }, ignore);
   }
@@ -63,6 +71,11 @@ export class FakeNode {
 
   become(status: Partial<FakeNode["status"]>): void {
     this.status = { ...this.status, ...status };
+  }
+
+  announce(addresses: readonly string[], splitClusters: readonly string[] = []): void {
+    this.#list = { kind: "nodes", cluster: this.status.cluster, addresses, splitClusters };
+    for (const send of this.#followers) send(this.#list);
   }
 
   freeze(ms: number): void {
@@ -126,7 +139,7 @@ export class FakeNode {
     const status = (isReply: boolean): StatusFrame => ({
       kind: "status",
       isReply,
-      node: 1,
+      node: this.id,
       stamp: 0,
       ...this.status,
     });
@@ -151,7 +164,10 @@ export class FakeNode {
         this.frames.push(frame);
         if (frame.kind === "probe") report();
         else if (frame.kind === "watch") ({ isWatched } = frame);
-        else if (frame.kind === "end")
+        else if (frame.kind === "follow") {
+          this.#followers.push(send);
+          if (this.#list !== null) send(this.#list);
+        } else if (frame.kind === "end")
           send({ kind: "close", handle: frame.handle, reason: "ended", error: "" });
         else if (frame.kind === "open") {
           this.opened.push(frame);
@@ -187,11 +203,14 @@ export interface FakeClient {
 export class FakeCluster {
   readonly events = new EventQueue();
   readonly nodes: readonly FakeNode[];
+  balance = (): FakeNode => this.node("node0");
 
-  constructor(size = 3) {
+  /** Addresses need a `port` to be announced. */
+  constructor(size = 3, port?: number) {
     this.nodes = Array.from(
       { length: size },
-      (_, index) => new FakeNode(`node${index}`, this.events),
+      (_, index) =>
+        new FakeNode(index + 1, `node${index}${port === undefined ? "" : `:${port}`}`, this.events),
     );
   }
 
@@ -211,7 +230,11 @@ export class VirtualAgent {
   login: Login | null = null;
   readonly #cluster: FakeCluster;
 
-  constructor(cluster: FakeCluster, seed = "agent") {
+  constructor(
+    cluster: FakeCluster,
+    seed = "agent",
+    options: Following & { readonly addresses?: readonly string[] } = {},
+  ) {
     const random = new Prng(seed);
     const clock = new NodeClock(cluster.events, {
       monotonicMs: 0,
@@ -222,14 +245,19 @@ export class VirtualAgent {
     this.#cluster = cluster;
     this.process = new SimProcess(cluster.events, { turnUs: 0 }, ignore);
     this.core = new Agent(
-      cluster.nodes.map(({ address }) => address),
+      options.addresses ?? cluster.nodes.map(({ address }) => address),
       {
         ...{ clock, scheduler: this.process.scheduler(clock), login: () => this.login },
-        dial: (address, events) => cluster.node(address).accept(this.process, events),
+        dial: (address, events) =>
+          (address === BALANCER ? cluster.balance() : cluster.node(address)).accept(
+            this.process,
+            events,
+          ),
         random: () => random.next() / 2 ** 32,
         randomBytes: (count) => String(random.next()).padEnd(count, "."),
         report: (event) => void this.log.push(event),
       },
+      options,
     );
   }
 

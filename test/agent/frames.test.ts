@@ -32,6 +32,7 @@ const agentFrame: fc.Arbitrary<AgentFrame> = fc.oneof(
   revision,
   credit,
   fc.record({ kind: fc.constantFrom("end" as const, "leave" as const), handle: number }),
+  fc.record({ kind: kind("follow") }),
   fc.record({ kind: kind("probe"), isUrgent: fc.boolean() }),
   fc.record({
     ...{ kind: kind("data"), handle: number, stamp: number, answered: number },
@@ -50,6 +51,12 @@ const agentFrame: fc.Arbitrary<AgentFrame> = fc.oneof(
 const nodeFrame: fc.Arbitrary<NodeFrame> = fc.oneof(
   revision,
   credit,
+  fc.record({
+    kind: kind("nodes"),
+    cluster: textOf(),
+    addresses: fc.subarray(["a:1", "[::1]:2"]),
+    splitClusters: fc.array(textOf()),
+  }),
   fc.record({ kind: kind("part"), handle: number, bytes }),
   fc.record({
     ...{ kind: kind("close"), handle: number },
@@ -155,6 +162,8 @@ suite("link frames", (test) => {
         ...{ kind: "out", handle: 1, answered: 3, restart: 2, state: a, cursor: b, bytes: a },
         ...{ isResumable: true, isListening: false },
       },
+      { kind: "follow" },
+      { kind: "nodes", cluster: "c", addresses: ["a:1"], splitClusters: ["d"] },
       { kind: "part", handle: 1, bytes: a },
       { kind: "close", handle: 1, reason: "refused", error: "e" },
       {
@@ -173,6 +182,8 @@ suite("link frames", (test) => {
         "0501",
         "0601",
         "070103010d01aa01bbaa",
+        "0b",
+        "0c01630103613a31010164",
         "0a01aa",
         "0801010165",
         "090102016301010708",

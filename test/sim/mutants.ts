@@ -1849,6 +1849,13 @@ export const MUTANTS: readonly Mutant[] = [
     flags: ["--agents=restore", "--reads=quorum"],
   },
   {
+    title: "an agent does not dial the nodes that it has learnt",
+    file: "agent/links.ts",
+    find: "addresses.learn(nodes)) this.#arrange();",
+    replace: "addresses.learn(nodes)) addresses.confirm();",
+    flags: ["--agents=turnover", "--reads=quorum"],
+  },
+  {
     title: "an agent never becomes more patient",
     file: "agent/judge.ts",
     find: "Math.min(2 * this.#factor, PATIENCE_FACTOR_MAX)",

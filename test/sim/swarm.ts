@@ -35,7 +35,15 @@ export const LASTING_KINDS = [
 export type LastingKind = (typeof LASTING_KINDS)[number];
 
 /** The themes of `agents/scenario.ts`. */
-export const AGENT_THEMES = ["single", "rolling", "overload", "chaos", "split", "restore"] as const;
+export const AGENT_THEMES = [
+  "single",
+  "rolling",
+  "overload",
+  "chaos",
+  "split",
+  "restore",
+  "turnover",
+] as const;
 
 export interface Swarm {
   /** The initial members. */

@@ -34,6 +34,8 @@ export class AgentLog {
         return log.warn(
           `the nodes now belong to cluster ${event.to} instead of ${event.from}; closing all connections`,
         );
+      case "nodes-learnt":
+        return log.info(`the cluster's nodes are ${event.known.nodes.join(", ")}`);
       case "connection-closed":
         return this.#closed(event.reason, 1);
       default:

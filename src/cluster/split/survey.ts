@@ -1,10 +1,10 @@
 /** Asks every node for its client address, and for the connections that would be on the wrong side of a split. */
-import { formatEndpoint, parseEndpoint } from "../../base/address.ts";
 import type { Millis, NodeId } from "../../base/ids.ts";
 import { namespaceOf } from "../../base/key-slots.ts";
 import type { WrongSideConnection } from "../../commands/paxos/paxos-split.ts";
 import type { Split } from "../../machine/cluster-map.ts";
 import type { NodeContext } from "../../router/node-context.ts";
+import { clientAddress, tlsAddress } from "../clients/client-address.ts";
 import type { AskNode } from "../admin-request.ts";
 import type { Task } from "../task.ts";
 import { all } from "../task.ts";
@@ -45,20 +45,13 @@ export function surveyReply(context: NodeContext, args: readonly string[]): Surv
     return namespaces.includes(namespace) !== nodes.includes(self);
   });
   const ports = options.clients?.ports;
-  const tlsPort = ports?.get("tls");
   const listed = wrong.slice(0, LISTED_MAX);
   return [
     clientAddress(context, ports?.get("plaintext") ?? ports?.get("plain") ?? 0),
     wrong.length,
     listed.map((one) => [one.address, one.user, one.name]),
-    tlsPort === undefined ? "" : clientAddress(context, tlsPort),
+    tlsAddress(context),
   ];
-}
-
-function clientAddress({ self, members, options: { clients } }: NodeContext, port: number): string {
-  const peer = parseEndpoint(members.find(({ id }) => id === self)?.address ?? "");
-  const host = clients?.host || (peer.ok ? peer.endpoint.host : "");
-  return formatEndpoint({ host, port });
 }
 
 export function* survey(

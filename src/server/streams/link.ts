@@ -16,11 +16,13 @@ import type { ErrorReply } from "../../base/reply.ts";
 import { descriptorOf, readDirectly, writeDirectly } from "../../transport/direct-io.ts";
 import type { Connection } from "../connection.ts";
 import { OUTPUT_PAUSE_BYTES } from "../connection-output.ts";
+import type { NodeList } from "./node-list.ts";
 import type { StreamCarrier, StreamHost } from "./stream.ts";
 import { Stream } from "./stream.ts";
 import type { StreamSocket } from "./stream-socket.ts";
 
 export interface LinkHost extends StreamHost {
+  readonly nodeList: NodeList;
   status(request: "unasked" | "idle" | "urgent"): StatusFrame;
   /** Returns the connection of a stream, an error for its client, or null if the stream should use another node. */
   connect(link: Link, socket: StreamSocket, frame: OpenFrame): Connection | ErrorReply | null;
@@ -125,6 +127,7 @@ export class Link implements StreamCarrier {
     if (this.#isClosed) return;
     this.#isClosed = true;
     for (const stream of this.streams.values()) stream.abandon();
+    this.#host.nodeList.delete(this);
     this.socket.destroy();
     this.#host.closed(this, problem);
   }
@@ -162,6 +165,10 @@ export class Link implements StreamCarrier {
       // An agent has one probe open at a time. A flood of them must not cost a system call each.
       if (!this.#hasAnsweredProbe) this.#write();
       this.#hasAnsweredProbe = true;
+      return true;
+    }
+    if (frame.kind === "follow") {
+      this.#host.nodeList.add(this);
       return true;
     }
     if (frame.kind === "revision") {

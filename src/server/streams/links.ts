@@ -19,6 +19,7 @@ import { LeaderCheck } from "./leader-check.ts";
 import type { LinkHost } from "./link.ts";
 import { Link } from "./link.ts";
 import { MessageLog } from "./message-log.ts";
+import { NodeList } from "./node-list.ts";
 import type { StreamSocket } from "./stream-socket.ts";
 
 /** A node reports to its agents for each such period of work without a flush. With many links, that is work too. */
@@ -109,6 +110,7 @@ export class Links {
 
   /** Tells the agents that the node is leaving. Call it before the streams are dismissed. */
   announce(): void {
+    this.#host?.nodeList.check();
     for (const link of this.#links.values()) link.send(this.#status("unasked"));
   }
 
@@ -164,6 +166,7 @@ export class Links {
     return {
       scheduler,
       messages,
+      nodeList: new NodeList(this.#core),
       pubsub: server.pubsub,
       nowMs: () => clock.monotonicMs(),
       stampMs: () => this.#core.stamps.nowMs(),

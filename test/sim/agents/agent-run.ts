@@ -1,4 +1,5 @@
 /** A run of the production agent against the production RESP server: `--agents`. */
+import type { KnownNodes } from "../../../src/agent/address-list.ts";
 import { Agent } from "../../../src/agent/agent.ts";
 import type { Login } from "../../../src/agent/frames.ts";
 import type { AgentEvent } from "../../../src/agent/ports.ts";
@@ -21,6 +22,7 @@ import type { Swarm } from "../swarm.ts";
 import { drawSwarm } from "../swarm.ts";
 import { Tally } from "../tally.ts";
 import { NONE, Trace } from "../trace.ts";
+import { ANNOUNCED, clientAddressOf, nodeAt } from "./addresses.ts";
 import type { AppWorld } from "./application.ts";
 import { Application } from "./application.ts";
 import type { Command, Result } from "./connection.ts";
@@ -49,6 +51,7 @@ interface Host {
   /** The node that the agent uses, or 0. */
   node: NodeId;
   moves: number;
+  known: KnownNodes | null;
 }
 
 export class AgentRun implements AppWorld {
@@ -111,6 +114,7 @@ export class AgentRun implements AppWorld {
       chaos: () => this.#chaos(),
       split: () => this.#split(),
       restore: () => this.#restore(),
+      turnover: () => this.#replaceAll(),
     };
     scenes[this.#theme]();
     this.#cluster.operator.stop();
@@ -151,7 +155,7 @@ export class AgentRun implements AppWorld {
     });
     cluster.frontEnd = (node) => {
       const frontEnd = new FrontEnd(node, this.swarm, 0);
-      Object.assign(frontEnd.coreOptions, { awaitsRestore });
+      Object.assign(frontEnd.coreOptions, { awaitsRestore, clients: ANNOUNCED });
       this.#frontEnds.set(node.id, frontEnd);
       return frontEnd;
     };
@@ -179,6 +183,28 @@ export class AgentRun implements AppWorld {
       );
       this.#pass(this.#random.between(300, 1_200));
     }
+  }
+
+  #replaceAll(): void {
+    const { injector, nodes } = this.#cluster;
+    const change = (start: (done: () => void) => void): void => {
+      let isDone = false;
+      start(() => (isDone = true));
+      this.#until(() => (isDone ? this.#unreadiness() : "the members have not changed"));
+      this.#pass(this.#random.between(300, 1_500));
+    };
+    for (const old of this.#random.shuffle([...nodes])) {
+      change((done) => injector.grow(done));
+      this.#note(`node ${old.id} is replaced`);
+      change((done) => injector.shrink(old, done));
+    }
+    const members = this.#cluster.living.map(({ id }) => clientAddressOf(id)).join();
+    this.#startAgent(this.#hosts.length, this.#random.pick(this.#hosts).known);
+    this.#until(() =>
+      this.#hosts.every(({ agent, known }) => agent.isReady && known?.nodes.join() === members)
+        ? null
+        : "an agent does not use the new nodes",
+    );
   }
 
   /** No stall is long enough for an election. */
@@ -291,7 +317,7 @@ export class AgentRun implements AppWorld {
   }
 
   #unreadiness(): string | null {
-    const late = this.#cluster.nodes.find(
+    const late = this.#cluster.living.find(
       ({ id, core }) =>
         this.#frontEnds.get(id)?.isServing !== true ||
         core?.clients.state !== "ready" ||
@@ -300,7 +326,7 @@ export class AgentRun implements AppWorld {
     return late === undefined ? null : `node ${late.id} is not ready`;
   }
 
-  #startAgent(index: number): void {
+  #startAgent(index: number, known: KnownNodes | null = null): void {
     const random = this.#random.split(`agent ${index}`);
     const process = new SimProcess(this.events, { turnUs: random.pick([0, 100]) }, () => undefined);
     const clock = new NodeClock(this.events, {
@@ -311,31 +337,33 @@ export class AgentRun implements AppWorld {
     const login = index > 0 && random.chance(1, 3) ? TENANT : null;
     const report = (event: AgentEvent): void => {
       this.#note(`agent ${index}: ${JSON.stringify(event)}`);
+      if (event.kind === "nodes-learnt") host.known = event.known;
       if (event.kind !== "moved") return;
-      host.node = Number(event.to);
+      host.node = nodeAt(event.to);
       host.moves += 1;
       if (event.from !== null) this.tally.add("agent moves");
     };
     const isLeaving = this.#theme === "split" && index > 0;
     const agent = new Agent(
-      (isLeaving ? LEAVING_NODES : this.#cluster.nodes.map(({ id }) => id)).map(String),
+      (isLeaving ? LEAVING_NODES : this.#cluster.cluster.founders).map(clientAddressOf),
       {
         ...{ clock, scheduler: process.scheduler(clock), login: () => login, report },
         random: () => random.next() / 2 ** 32,
         randomBytes: (count) =>
           String.fromCharCode(...Array.from({ length: count }, () => random.below(256))),
         dial: (address, events) => {
-          const server = this.#frontEnds.get(Number(address));
+          const server = this.#frontEnds.get(nodeAt(address));
           return this.#wires.dial(
-            Number(address),
+            nodeAt(address),
             server?.isListening === true ? server : null,
             process,
             events,
           );
         },
       },
+      { followsNodes: this.#theme === "turnover" || random.split("follows").chance(1, 2), known },
     );
-    const host: Host = { agent, process, login, node: 0, moves: 0 };
+    const host: Host = { agent, process, login, node: 0, moves: 0, known };
     this.#hosts.push(host);
   }
 

@@ -14,6 +14,7 @@ import type { Swarm } from "../swarm.ts";
  * - `chaos`: faults overlap. Connections may close and get errors, but every reply must be true.
  * - `split`: the tenant leaves with three nodes, while nodes fail. The same holds.
  * - `restore`: a new cluster is restored at the addresses of a lost one. No connection may continue there.
+ * - `turnover`: all nodes are replaced at new addresses. No resumable connection may notice, and a restarted agent works.
  */
 export type Theme = Exclude<NonNullable<Swarm["agents"]>, "any">;
 
@@ -45,6 +46,7 @@ const WITH_SPLIT: Partial<Swarm> = {
 
 export function drawTheme(random: Prng): Theme {
   if (random.split("restore").chance(1, 20)) return "restore";
+  if (random.split("turnover").chance(1, 30)) return "turnover";
   if (random.chance(1, 30)) return "split";
   if (random.chance(1, 8)) return random.pick(["rolling", "overload"] as const);
   return random.pick(["single", "chaos"] as const);
@@ -71,6 +73,7 @@ export function drawShape(random: Prng, theme: Theme): Partial<Swarm> {
     checkpointBytes: isForgetful ? 5_000 : CHECKPOINT_LOG_BYTES,
     keptEntries: isForgetful ? 8 : CATCH_UP_ENTRIES_MAX,
     ...(!isChaos && { receiptKeptMs: RECEIPT_KEPT_MS }),
+    ...(theme === "turnover" && { turnover: true, quietMs: 60_000 }),
     ...(theme === "split" && WITH_SPLIT),
   };
 }

@@ -1,0 +1,122 @@
+/** One address of an agent, with its link or the time of its next dial. */
+import { backOff } from "../base/backoff.ts";
+import type { Millis } from "../base/ids.ts";
+import type { AddressList } from "./address-list.ts";
+import type { Link, LinkedStream } from "./link.ts";
+
+/** The delay before an address is dialled again. It doubles with each attempt, up to one of these factors. */
+const REDIAL_MS: Millis = 100;
+const REDIAL_FACTOR_MAX = { withoutNode: 2, usual: 16, olderRelease: 64, duplicate: 512 };
+
+/** A load balancer may pick the same node a few times by chance, so the delay grows only after these attempts. */
+const QUICK_DUPLICATES = 3;
+
+/** The sources of addresses, in the order of preference. An unlisted address is used until a listed one works. */
+export const TIERS = { learnt: 0, configured: 1, unlisted: 2 };
+
+export class Target<Stream extends LinkedStream = LinkedStream> {
+  readonly address: string;
+  /** The random order within a tier, which spreads agents over the nodes. */
+  readonly rank: number;
+  tier = TIERS.unlisted;
+  /** A configured address can also be a learnt one. */
+  isConfigured = false;
+  /** When the agent began to leave an unlisted address. */
+  retiredAtMs: Millis | null = null;
+  link: Link<Stream> | null = null;
+  dialledAtMs: Millis = -Infinity;
+  failures = 0;
+  failedAtMs: Millis = -Infinity;
+  /** When the address last answered before its present failures. */
+  heardAtMs: Millis = -Infinity;
+  /** Varies the delay of the next dial, so that the agents of a restarted node do not all return at once. */
+  jitter = 1;
+  /** True if another link leads to the same node. */
+  isDuplicate = false;
+  /** The links in a row that were replaced for that reason. */
+  duplicates = 0;
+  /** The cluster that the node has last named. */
+  cluster: string | null = null;
+  /** The problem that was last reported. */
+  problem: string | null = null;
+  /** True if the node last replied that it has no links. */
+  isOlderRelease = false;
+
+  constructor(address: string, rank: number) {
+    this.address = address;
+    this.rank = rank;
+  }
+
+  /** When a duplicate link should make way for another attempt. */
+  get replaceAtMs(): Millis {
+    const attempts = Math.max(0, this.duplicates - QUICK_DUPLICATES);
+    return (
+      this.dialledAtMs +
+      (0.5 + this.rank) * backOff(REDIAL_MS, attempts, REDIAL_FACTOR_MAX.duplicate)
+    );
+  }
+
+  /** Only dials show whether a node of an older release works, so they are more frequent while it has relays. */
+  dialAtMs(hasNode: boolean, hasRelays: boolean): Millis {
+    const { withoutNode, usual, olderRelease } = REDIAL_FACTOR_MAX;
+    const isCalm = hasNode || this.isOlderRelease;
+    const factorMax =
+      this.isOlderRelease && !hasRelays ? olderRelease : isCalm ? usual : withoutNode;
+    return this.failedAtMs + this.jitter * backOff(REDIAL_MS, this.failures - 1, factorMax);
+  }
+
+  closeLink(): void {
+    this.link?.close();
+    this.link = null;
+  }
+}
+
+/** Returns a target for each listed address and all `earlier` ones, in the order of preference. */
+export function arrangeTargets<Stream extends LinkedStream>(
+  earlier: readonly Target<Stream>[],
+  { configured, learnt }: AddressList,
+  random: () => number,
+): Target<Stream>[] {
+  const others = new Set(earlier);
+  const take = (address: string, tier: number): Target<Stream> => {
+    const target =
+      [...others].find((each) => each.address === address) ?? new Target<Stream>(address, random());
+    others.delete(target);
+    target.tier = tier;
+    target.isConfigured = configured.includes(address);
+    target.retiredAtMs = null;
+    return target;
+  };
+  const fallback = configured.filter((address) => !learnt.includes(address));
+  // A single address may be a load balancer or a name of all nodes, through which two links can reach different nodes.
+  if (configured.length === 1) fallback.push(...configured);
+  const listed = [
+    ...learnt.map((address) => take(address, TIERS.learnt)),
+    ...fallback.map((address) => take(address, TIERS.configured)),
+  ];
+  for (const target of others) {
+    target.tier = TIERS.unlisted;
+    target.isConfigured = false;
+  }
+  return [...listed, ...others].sort(
+    (one, other) => one.tier - other.tier || one.rank - other.rank,
+  );
+}
+
+/** Marks all links to a node but one as duplicates. Within a tier, a link that is in use has precedence. */
+export function markDuplicates(
+  targets: readonly Target[],
+  isInUse: (target: Target) => boolean,
+): void {
+  const precedence = (target: Target): number => 2 * target.tier - Number(isInUse(target));
+  const nodes = new Set<string>();
+  for (const target of [...targets].sort((one, other) => precedence(one) - precedence(other))) {
+    const status = target.link?.status ?? null;
+    const node = status === null ? null : `${status.node} ${status.cluster}`;
+    target.isDuplicate = node !== null && nodes.has(node);
+    if (node !== null) nodes.add(node);
+  }
+  if (nodes.size < 2) return;
+  for (const target of targets)
+    if (target.link?.status && !target.isDuplicate) target.duplicates = 0;
+}
