@@ -2,7 +2,7 @@
 import { integer, list, named, record, text } from "../../admin/record.ts";
 import type { CurrentHold, HistoryQuestion } from "../../base/history-query.ts";
 import type { Millis } from "../../base/ids.ts";
-import { isError, type Reply } from "../../base/reply.ts";
+import { causeOf, type Reply } from "../../base/reply.ts";
 import { databaseOf } from "../../machine/tenants.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import { all, wait, type Task } from "../task.ts";
@@ -26,7 +26,8 @@ export function* readCurrentHolds(
     const reply = yield* wait<Reply>((resolve) => {
       router.send(routes.groupOf(db, key), { kind: "lock-info", db, key }, "read", { resolve });
     });
-    if (isError(reply)) return reply.text.startsWith("WRONGTYPE") ? [] : null;
+    // An error without a cause means that the key is not a lock.
+    if (causeOf(reply) !== undefined) return null;
     const nowMs = Math.ceil(clock.wallMs());
     const holders = LOCK_INFO.decode(reply)?.holders ?? [];
     return holders.map(({ owner, token, ageMs }) => ({ owner, token, grantedByMs: nowMs - ageMs }));
