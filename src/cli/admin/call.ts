@@ -31,14 +31,33 @@ export async function call(argv: readonly string[]): Promise<void> {
 
 async function readCommands(): Promise<string[][]> {
   const text = process.stdin.isTTY ? "" : utf8Bytes(await buffer(process.stdin));
-  const commands = text.split(/\r?\n/).flatMap((line, index) => {
+  return parseCommands(text);
+}
+
+/** Throws a `UsageError` if any line is invalid, so that no command of such an input runs. */
+export function parseCommands(text: string): string[][] {
+  const commands = text.split(/\r\n|\n|\r/).flatMap((line, index) => {
     if (/^[ \t]*(#|$)/.test(line)) return [];
     const words = splitWords(line);
     if (words === null) throw new UsageError(`line ${index + 1} has unbalanced quotes`);
+    if (hasComment(line)) {
+      throw new UsageError(
+        `line ${index + 1} seems to end with a comment; put it on its own line, or quote the argument that starts with #`,
+      );
+    }
     return [words];
   });
   if (commands.length > 0) return commands;
   throw new UsageError('the COMMAND is missing; see "paxlock help call"');
+}
+
+/** A word such as `#red` is data as the first or the last argument, and so is the password hash in an ACL rule. */
+function hasComment(line: string): boolean {
+  const unquoted = line.replaceAll(/"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'/g, "quoted");
+  return (splitWords(unquoted) ?? []).some(
+    (word, index, { length }) =>
+      /^#+$/.test(word) || (/^#(?![0-9a-f]{64}$)/i.test(word) && index > 1 && index < length - 1),
+  );
 }
 
 async function send(node: NodeClient, words: readonly string[]): Promise<ClientReply> {
