@@ -14,6 +14,7 @@ import type * as PinoPretty from "pino-pretty";
 import type { LogFormat, LogLevel } from "../config/configuration.ts";
 import { fromBytes } from "../config/values.ts";
 import type { LockLogLine } from "../server/locks/lock-log.ts";
+import { isJournal, withPriority } from "./journal.ts";
 
 export type { Logger };
 
@@ -22,6 +23,8 @@ const WAITING_BYTES_MAX = 16 * 1024 * 1024;
 
 /** The destination of formatted log lines. Each line ends with a newline. */
 export interface LogSink {
+  /** True if the lines go to systemd's journal. */
+  readonly isJournal?: boolean;
   /** Returns false if the lines were dropped because the buffer is full. */
   write(lines: string): boolean;
   /** Resolves when all lines are written, the output has failed, or `limitMs` has passed. */
@@ -33,7 +36,7 @@ export interface LogOptions {
   readonly format: LogFormat;
   /** True if the output is a terminal. This determines the `auto` format and the use of colours. */
   readonly terminal: boolean;
-  readonly sink: Pick<LogSink, "write">;
+  readonly sink: Pick<LogSink, "write" | "isJournal">;
 }
 
 /** True if the log is human-readable text instead of JSON. */
@@ -52,7 +55,10 @@ function prettyLines(colorize: boolean): (line: string) => string {
 /** Creates the logger. It writes levels as words, and times in ISO 8601. */
 export function createLog(options: LogOptions): Logger {
   const { level, terminal, sink } = options;
-  const format = isPretty(options) ? prettyLines(terminal) : (line: string) => line;
+  const text = isPretty(options) ? prettyLines(terminal) : (line: string) => line;
+  const marked = (line: string): string =>
+    withPriority(/^\{"level":"(\w+)"/.exec(line)?.[1] ?? "", text(line));
+  const format = sink.isJournal === true ? marked : text;
   let dropped = 0;
   const destination = {
     write(line: string): void {
@@ -72,13 +78,14 @@ export function createLog(options: LogOptions): Logger {
  * Creates a sink that writes to a stream, usually standard output. Files and terminals are written synchronously. Lines
  * that do not fit in a pipe are buffered in memory, without blocking.
  */
-export function streamSink(stream: Writable): LogSink {
+export function streamSink(stream: Writable & { readonly fd?: number }): LogSink {
   let broken = false;
   // Without a listener, a logging error would crash the node.
   stream.on("error", () => {
     broken = true;
   });
   return {
+    isJournal: isJournal(stream),
     write(lines) {
       if (broken) return true;
       if (stream.writableLength >= WAITING_BYTES_MAX) return false;

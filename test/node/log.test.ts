@@ -13,6 +13,21 @@ suite("node/log", (test) => {
     assert.not(isPretty({ format: "json", terminal: true }));
   });
 
+  test("in the journal, warnings and errors start with their priority in either format", () => {
+    for (const format of ["json", "pretty"] as const) {
+      const starts: string[] = [];
+      const write = (line: string): boolean => starts.push(line.split(/[[{]/)[0] ?? "") > 0;
+      const log = createLog({
+        format,
+        level: "info",
+        terminal: false,
+        sink: { isJournal: true, write },
+      });
+      for (const level of ["info", "warn", "error", "fatal"] as const) log[level]("text");
+      assert.equal(starts, ["", "<4>", "<3>", "<2>"]);
+    }
+  });
+
   test("the JSON format has one object per line, with the level name and an ISO time", () => {
     const lines = recorded({ format: "json" }, (log) => {
       log.info({ port: 1 }, "ready\nset");

@@ -1,4 +1,5 @@
 /** How commands report failure: one line on standard error, and an exit code. */
+import { isJournal, withPriority } from "../../node/journal.ts";
 
 /** The codes from 64 to 78 follow sysexits.h, and those from 126 follow the shell. */
 export const EXIT = {
@@ -49,5 +50,7 @@ export function complain(message: string, exitCode: number): void {
 }
 
 export function warn(message: string): void {
-  process.stderr.write(`paxlock: ${message}\n`);
+  const line = `paxlock: ${message}\n`;
+  const level = message.startsWith("warning") ? "warn" : "error";
+  process.stderr.write(isJournal(process.stderr) ? withPriority(level, line) : line);
 }
