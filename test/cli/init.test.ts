@@ -91,6 +91,22 @@ function trusts(authorities: string, certificate: string): boolean {
 }
 
 suite("cli/init", (test) => {
+  test("the error for a damaged cluster.json names the cause", async () => {
+    await withGenerated(async (files) => {
+      const intact = files.read("admin/cluster.json");
+      for (const [text, cause] of [
+        [intact.slice(0, 40), "it is not valid JSON ("],
+        ["null", "it must be an object"],
+        [intact.replace("peer-port", "peer"), "ports.peer-port is missing"],
+        [intact.replace('"id": 2', '"id": "2"'), "members[1].id must be a whole number"],
+        [intact.replace(/"members": [^\]]*/, '"members": ['), "members is empty"],
+      ] as const) {
+        new Directory(files.root).update("admin", { "cluster.json": text });
+        assert.match(await files.init("--renew"), `cluster.json is damaged: ${cause}`);
+      }
+    });
+  });
+
   test("nodes get a secure configuration, and each secret is private and only where it is needed", async () => {
     await withGenerated((files) => {
       const holders = (name: string): string[] =>

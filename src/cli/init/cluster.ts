@@ -1,5 +1,6 @@
 /** What the administrator's directory records about a cluster, in `admin/cluster.json`. */
 import { formatEndpoint, formatPeers } from "../../base/address.ts";
+import { errorMessage } from "../../base/error-message.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { CommandFailed } from "../output/complain.ts";
 import { INIT_PORTS } from "../own-commands.ts";
@@ -60,29 +61,44 @@ export function readCluster(directory: Directory): Cluster {
     );
   }
   const cluster = parse(directory.read(name));
-  if (cluster === null) throw new CommandFailed(`${directory.path(name)} is damaged`);
-  return cluster;
+  if (typeof cluster !== "string") return cluster;
+  throw new CommandFailed(`${directory.path(name)} is damaged: ${cluster}`);
 }
 
-function parse(text: string): Cluster | null {
+/** Returns a string that describes the first problem if the text is invalid. */
+function parse(text: string): Cluster | string {
+  let cluster: unknown;
   try {
-    const cluster = JSON.parse(text) as Cluster;
-    const { id, ports, extraHosts, members, lastNodeId } = cluster;
-    const texts: unknown[] = [
-      id,
-      ...extraHosts.map((host) => host),
-      ...members.map(({ host }) => host),
-    ];
-    const numbers = [
-      lastNodeId,
-      ...members.map((member) => member.id),
-      ...Object.keys(INIT_PORTS).map((name) => ports[name as PortName]),
-    ];
-    const isValid =
-      texts.every((each) => typeof each === "string") && numbers.every(Number.isInteger);
-    return isValid && members.length > 0 ? cluster : null;
-  } catch {
-    // The text is not JSON, or a field is missing.
-    return null;
+    cluster = JSON.parse(text);
+  } catch (thrown) {
+    return `it is not valid JSON (${errorMessage(thrown as Error).replaceAll(/\p{Cc}+/gu, " ")})`;
   }
+  const ports = Object.fromEntries(Object.keys(INIT_PORTS).map((name) => [name, 0]));
+  const model = { id: "", ports, extraHosts: [""], members: [{ id: 0, host: "" }], lastNodeId: 0 };
+  const [problem] = differences(cluster, model, "");
+  return (
+    problem ??
+    ((cluster as Cluster).members.length === 0 ? "members is empty" : (cluster as Cluster))
+  );
+}
+
+/** Describes the fields of `value` that lack the type that they have in `model`. */
+function differences(value: unknown, model: unknown, path: string): string[] {
+  if (value === undefined) return [`${path} is missing`];
+  if (typeof model === "string")
+    return typeof value === "string" ? [] : [`${path} must be a string`];
+  if (typeof model === "number")
+    return Number.isInteger(value) ? [] : [`${path} must be a whole number`];
+  if (Array.isArray(model)) {
+    if (!Array.isArray(value)) return [`${path} must be a list`];
+    return value.flatMap((item, index) => differences(item, model[0], `${path}[${index}]`));
+  }
+  if (typeof value !== "object" || value === null) return [`${path || "it"} must be an object`];
+  return Object.entries(model as object).flatMap(([name, field]) =>
+    differences(
+      (value as Record<string, unknown>)[name],
+      field,
+      path === "" ? name : `${path}.${name}`,
+    ),
+  );
 }
