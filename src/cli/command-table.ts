@@ -138,8 +138,8 @@ export const COMMANDS: readonly Command[] = [
       does: "creates an application's tenant and user, and the files of its agent.",
       usage: "paxlock app create NAME [--agent-port port] [--dir directory]",
       paragraphs: [
-        `The tenant and the user are both called NAME. A new tenant gets the limits ${APP_LIMITS}, which TENANT SET changes. The directory app-NAME has the password, the agent's configuration and systemd unit, and an install script. The agent uses the addresses and the CA that this command uses.`,
-        "If the directory exists, it stays unchanged and a missing user gets its password, so you can repeat the command. An existing user is never changed.",
+        `The tenant and the user are both called NAME. A new tenant gets the limits ${APP_LIMITS}, which TENANT SET changes. The directory app-NAME has the password, the agent's configuration and systemd units, and an install script. The agent uses the addresses and the CA that this command uses.`,
+        "If the directory exists, it stays unchanged and a missing user gets its password, so you can repeat the command. Only a directory without a socket unit gets new units and a new install script. An existing user is never changed.",
         WHERE,
         "Exit codes: 0 success; 1 the user exists with another password, a file cannot be written, or the server returned an error; 2 invalid option; 69 no node replied or had a majority; 130 interrupted.",
       ],
@@ -186,7 +186,7 @@ export const COMMANDS: readonly Command[] = [
       does: "sends any command, and prints its reply.",
       usage: "paxlock call [--option value]... [--] [COMMAND [ARGUMENT]...]",
       paragraphs: [
-        "Put -- before a command if one of its arguments starts with a dash. Without a COMMAND, the commands are read from standard input, one per line and quoted as in a configuration file. This keeps passwords out of the process list. The first error ends the run, and no command is sent twice.",
+        "Put -- before a command if one of its arguments starts with a dash. Without a COMMAND, the commands are read from standard input, one per line and quoted as in a configuration file. A comment needs its own line. This keeps passwords out of the process list. The first error ends the run, and no command is sent twice.",
         WHERE,
         "Exit codes: 0 success; 1 the server returned an error; 2 invalid option; 69 no node replied or had a majority.",
       ],

@@ -110,16 +110,23 @@ export const AGENT_COMMAND = {
       name: "unixsocket",
       placeholder: "path",
       meaning: "Listens on this Unix socket instead of a port. The umask sets its permissions.",
+      default: "unixsocket in the --config file",
     },
     {
       name: "allow-remote",
       meaning:
-        "Allows a --bind address other than loopback. Anyone who can reach it uses the agent's login, without TLS.",
+        "Allows a --bind address other than loopback. Anyone who can reach it uses the agent's login, without TLS. In the --config file, write allow-remote yes.",
     },
     {
       name: "ready",
       meaning:
-        "Starts no agent. Waits until the agent with the same port or socket serves requests, and exits with 1 if it does not.",
+        "Starts no agent. Waits until the agent with the same port or socket serves requests as the configured user, and exits with 1 if it does not.",
+    },
+    {
+      name: "check-install",
+      placeholder: "directory",
+      meaning:
+        "Starts no agent. For install.sh: checks the --config file, and that neither a program nor an agent installed next to this directory has its port. Prints the addresses for the socket unit.",
     },
     {
       name: "wait",
@@ -824,6 +831,9 @@ export const INIT_COMMAND = {
 
 export const APP_AGENT_PORT = 6379;
 
+/** The first of the ports that are suggested for agents. Unlike the default, Redis does not use it. */
+export const SUGGESTED_AGENT_PORT = 6300;
+
 /**
  * The limits of a new application. They bound its memory. There is no `LEASE`, because several libraries need keys
  * without an expiry, and no `RATE`, because tenants get fair shares without one.
@@ -839,7 +849,7 @@ export const APP_COMMAND = {
     {
       name: "agent-port",
       placeholder: "port",
-      meaning: "Port on which the agent listens. Agents on one machine need different ports.",
+      meaning: "Port on which the agent listens. Give each application its own, from 6300 up.",
       default: String(APP_AGENT_PORT),
     },
     ...NODE_OPTIONS,

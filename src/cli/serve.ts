@@ -46,6 +46,12 @@ export function loadNodeConfiguration(argv: readonly string[]): Configuration {
       `${configFile} sets address or user, so it configures a client; give the node its own file with --config`,
     );
   }
+  if (client.unixSocket !== undefined || client.allowsRemote === true) {
+    const name = client.unixSocket === undefined ? "allow-remote" : "unixsocket";
+    throw new UsageError(
+      `${configFile} sets ${name}, which a node does not support and cannot safely ignore; remove it, or give it to paxlock agent`,
+    );
+  }
   if (history.some(needsLauncher)) {
     throw new UsageError(
       "--history embedded works only with paxlock local (for one node, add --nodes 1); otherwise give a postgres:// URL",

@@ -6,6 +6,9 @@ import { fromBytes } from "./values.ts";
 export interface ClientDefaults {
   readonly address: string;
   readonly user: string;
+  /** The defaults of the agent's `--unixsocket` and `--allow-remote`. */
+  readonly unixSocket?: string;
+  readonly allowsRemote?: boolean;
 }
 
 export const NO_CLIENT_DEFAULTS: ClientDefaults = { address: "", user: "" };
@@ -21,12 +24,19 @@ export type FileDirectives =
     }
   | { readonly ok: false; readonly number: number; readonly problem: string };
 
-export const DIRECTIVE_NAMES: readonly string[] = ["address", "user", "paths-relative-to"];
+export const DIRECTIVE_NAMES: readonly string[] = [
+  "address",
+  "user",
+  "paths-relative-to",
+  "unixsocket",
+  "allow-remote",
+];
 
 const PATH_BASES: readonly string[] = ["config-file", "working-directory"];
 
-/** In redis.conf, a `user` line with rules defines an ACL user. */
+/** In redis.conf, a `user` line with rules defines an ACL user, and an empty `unixsocket` has no effect. */
 function isDirective({ name, values }: FileLine): boolean {
+  if (name === "unixsocket" && values.join("") === "") return false;
   return DIRECTIVE_NAMES.includes(name) && (name !== "user" || values.length === 1);
 }
 
@@ -36,6 +46,8 @@ export function takeDirectives(lines: readonly FileLine[]): FileDirectives {
     const bad = (problem: string): FileDirectives => ({ ok: false, number, problem });
     const value = fromBytes(values.join(",")) ?? "";
     if (found.has(name)) return bad(`sets ${name} again`);
+    if (name === "allow-remote" && !/^(yes|no)$/i.test(value))
+      return bad(`must set ${name} to yes or no`);
     if (value === "") return bad(`gives ${name} no valid value`);
     if (values.some((word) => word.startsWith("#"))) {
       return bad(`has a comment after ${name}; put comments on their own line`);
@@ -43,11 +55,20 @@ export function takeDirectives(lines: readonly FileLine[]): FileDirectives {
     if (name === "paths-relative-to" && !PATH_BASES.includes(value)) {
       return bad(`must set ${name} to ${PATH_BASES.join(" or ")}`);
     }
+    if (name === "unixsocket" && values.length > 1) {
+      return bad(`gives ${name} several values; quote a path that contains spaces`);
+    }
     found.set(name, value);
   }
+  const unixSocket = found.get("unixsocket");
   return {
     ok: true,
-    client: { address: found.get("address") ?? "", user: found.get("user") ?? "" },
+    client: {
+      address: found.get("address") ?? "",
+      user: found.get("user") ?? "",
+      ...(unixSocket !== undefined && { unixSocket }),
+      ...(found.get("allow-remote")?.toLowerCase() === "yes" && { allowsRemote: true }),
+    },
     hasOwnPaths: found.get("paths-relative-to") === "config-file",
     lines: lines.filter((line) => !isDirective(line)),
   };

@@ -216,7 +216,11 @@ class Loader {
     }
     const settings = parseAll(found.values());
     if (settings instanceof Problem || !parsed.hasOwnPaths) return settings;
-    return withPathsFrom(dirname(resolve(this.#input.workingDirectory, path)), settings);
+    const base = dirname(resolve(this.#input.workingDirectory, path));
+    const { unixSocket } = parsed.client;
+    if (unixSocket !== undefined)
+      this.#client = { ...parsed.client, unixSocket: resolve(base, unixSocket) };
+    return withPathsFrom(base, settings);
   }
 
   #password(settings: Settings): string | Problem {

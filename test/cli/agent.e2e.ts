@@ -92,19 +92,21 @@ suite(
           const address = `127.0.0.1:${node.port}`;
           writeFileSync(
             config,
-            `address rediss://${address}\ntls-ca-cert-file ${ca}\nuser shop\nrequirepass-file ${password}\n`,
+            `address rediss://${address}\ntls-ca-cert-file ${ca}\nuser shop\nrequirepass-file ${password}\npaths-relative-to config-file\nunixsocket socket\n`,
           );
-          const args = ["--config", config, "--unixsocket", path];
+          const args = ["--config", config];
           // A killed agent leaves its socket file behind.
-          await withAgent(args, async () => undefined);
+          await withAgent([...args, "--unixsocket", path], async () => undefined);
 
           await withAgent(args, async (agent) => {
             await logs(agent, "certificate is not trusted");
             copyFileSync(server.ca, ca);
             await logs(agent, `cannot log in as shop at ${address}: WRONGPASS`);
-            assert.match((await ready(args, "2s")).stderr, "WRONGPASS");
+            assert.match((await ready(args, "2s")).stderr, /^paxlock: .*WRONGPASS.*\n$/);
             writeFileSync(password, "right\n");
             assert.is((await ready(args)).code, 0);
+            const other = await ready([...args, "--user", "bank"], "2s");
+            assert.match(other.stderr, 'the user "shop" instead of "bank"');
             writeFileSync(password, "");
             await logs(agent, "keeping the earlier settings");
 

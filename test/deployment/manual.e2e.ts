@@ -29,7 +29,9 @@ function installAgain(start: "--renew" | "paxlock password"): string {
 
 /** Takes a lock on the application's machine, through its agent, and returns the token. */
 async function lock(site: Site): Promise<bigint> {
-  return BigInt(await site.run("ssh 10.0.1.1 paxlock exec job -- printenv PAXLOCK_TOKEN"));
+  return BigInt(
+    await site.run("ssh 10.0.1.1 paxlock exec job --port 6300 -- printenv PAXLOCK_TOKEN"),
+  );
 }
 
 async function fails(site: Site, script: string, message: RegExp | string): Promise<void> {
@@ -149,7 +151,10 @@ suite(
           (await site.attempt(status)).stdout.includes("All is well."),
         );
         const agent = site.service(APPLICATION, "paxlock-agent-billing.service");
-        assert.match(await site.run("ssh 10.0.1.1 paxlock call ACL WHOAMI"), /^billing$/m);
+        assert.match(
+          await site.run("ssh 10.0.1.1 paxlock call ACL WHOAMI --port 6300"),
+          /^billing$/m,
+        );
         assert.match(await site.run("paxlock tenants"), /billing .* of 100000 /);
 
         await monitor(site);

@@ -2,7 +2,7 @@
  * An administrator's shell and a set of machines, on which the commands of `docs/deployment.md` run as printed.
  *
  * A machine is a directory and a loopback address. `scp` moves the absolute paths in a file into that directory, and
- * `systemctl` has this class start the `ExecStart` of a unit. Users, permissions and systemd's sandbox are not simulated.
+ * `systemctl` has this class start the `ExecStart` of a unit. `systemd.e2e.ts` covers users, sockets and the sandbox.
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -50,13 +50,13 @@ for file in "$1"/*; do sed -E "${LOCALISE}" "$file" >"$root/home/$file"; done`,
 export MACHINE=$1 root=$SITE/machines/$1
 shift
 unset PAXLOCK_CONFIG
-[ ! -d "$root/etc/paxlock-agent-billing" ] || export PAXLOCK_PORT=$AGENT_PORT
 cd "$root/home" && exec sh -ec "$(echo "$*" | sed -E "${LOCALISE}")"`,
   sudo: 'exec "$@"',
   useradd: 'touch "$root/etc/has-user"',
   id: `[ "$*" != -u ] || { echo 0; exit; }
 [ -e "$root/etc/has-user" ] && if [ $# = 2 ]; then exec /usr/bin/id "$1"; fi`,
-  systemctl: `echo "$MACHINE $*" >"$SITE/request.new" && mv "$SITE/request.new" "$SITE/request"
+  systemctl: `case $1 in show) echo 0; exit;; is-failed) exit 1;; esac
+echo "$MACHINE $*" >"$SITE/request.new" && mv "$SITE/request.new" "$SITE/request"
 while [ -e "$SITE/request" ]; do sleep 0.02; done`,
 };
 
@@ -74,15 +74,15 @@ export class Site {
   readonly #timers = new Set<string>();
   #exports = "";
 
-  constructor(root: string, ports: ReadonlyMap<number, number>, agentPort: number) {
+  constructor(root: string, ports: ReadonlyMap<number, number>) {
     this.cwd = join(root, "administrator");
-    this.agentPort = agentPort;
     this.#root = root;
     this.#ports = ports;
+    this.agentPort = this.port(6300);
     const prefix = join(root, "usr/local");
     this.#env = {
       ...paxlockCommand([]).env,
-      ...{ SITE: root, AGENT_PORT: String(agentPort), npm_config_prefix: prefix },
+      ...{ SITE: root, npm_config_prefix: prefix },
       PATH: `${prefix}/sbin:${prefix}/bin:${process.env["PATH"]}`,
     };
     for (const path of [this.cwd, `${prefix}/sbin`, `${prefix}/bin`])
@@ -199,6 +199,7 @@ export class Site {
       const now = words.includes("--now");
       const stops = verb === "stop" || verb === "restart" || (verb === "disable" && now);
       const starts = verb === "start" || verb === "restart" || (verb === "enable" && now);
+      if (unit.endsWith(".socket")) continue;
       if (unit.endsWith(".timer")) {
         if (starts) this.#timers.add(`${host} ${unit}`);
         continue;
@@ -217,7 +218,7 @@ export async function withSite(body: (site: Site) => Promise<unknown>): Promise<
   await withTemporaryDirectory(async (root) => {
     const ports = new Map<number, number>();
     for (const port of PRINTED_PORTS) ports.set(port, await freePort());
-    const site = new Site(root, ports, await freePort());
+    const site = new Site(root, ports);
     try {
       await body(site);
     } catch (thrown) {

@@ -18,12 +18,14 @@ import { NodeClient, NodeUnreachable } from "../connection/node-client.ts";
 import { tlsFailure } from "../connection/tls-failure.ts";
 import { complain, EXIT, UsageError } from "../output/complain.ts";
 import { AGENT_COMMAND, AGENT_READY_WAIT_MS, AGENT_STOP_MS } from "../own-commands.ts";
-import { loadProcessConfiguration, ownDuration, splitOptions } from "../own-options.ts";
+import { ownDuration, splitOptions } from "../own-options.ts";
 import { AgentLog } from "./agent-log.ts";
 import { serveSocket } from "./application-socket.ts";
+import { entranceOf, refuseRemote, type Entrance } from "./entrance.ts";
+import { checkInstall } from "./install-check.ts";
 import { Listeners } from "./listeners.ts";
 import { awaitAgent } from "./readiness.ts";
-import { entranceOf, remoteHost, Settings, type Entrance } from "./settings.ts";
+import { Settings } from "./settings.ts";
 
 const LOGIN_CHECK_MS: Millis = 5_000;
 
@@ -36,17 +38,18 @@ export async function agent(argv: readonly string[]): Promise<void> {
   if (own.has("ready")) {
     const { default: otherwise, max } = AGENT_READY_WAIT_MS;
     const waitMs = ownDuration(own, { name: "wait", min: 1, max, otherwise });
-    return awaitAgent(entranceOf(options, loadProcessConfiguration(options.serve)), waitMs);
+    return awaitAgent(options, waitMs);
   }
   if (own.has("wait")) throw new UsageError("--wait needs --ready");
   const settings = new Settings(options);
   const { logFormat: format, logLevel: level, warnings } = settings.configuration;
   const entrance = entranceOf(options, settings.configuration);
-  const remote = remoteHost(entrance);
-  if (remote !== undefined && !own.has("allow-remote")) {
-    throw new UsageError(
-      `bind ${remote} lets other machines use this agent, without TLS and with its login; give --bind 127.0.0.1, or confirm with --allow-remote`,
-    );
+  refuseRemote(entrance);
+  const target = own.get("check-install");
+  if (target !== undefined) {
+    const addresses = await checkInstall(settings.configuration.configFile, target);
+    process.stdout.write(`${addresses.join("\n")}\n`);
+    return;
   }
   const terminal = process.stdout.isTTY;
   const log = createLog({ format, level, terminal, sink: streamSink(process.stdout) });
@@ -75,6 +78,7 @@ class AgentProcess {
       if (this.#agent === null) socket.destroy();
       else serveSocket(this.#agent, socket);
     };
+    // Sockets from systemd may have waiting connections, so await nothing else until the agent exists.
     await this.#listeners.open(entrance, accept, ({ message }) =>
       log.error(`cannot accept a connection: ${message}`),
     );

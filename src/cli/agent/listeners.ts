@@ -5,28 +5,49 @@ import { connect, createServer, type ListenOptions, type Server, type Socket } f
 import { formatEndpoint, isLoopback } from "../../base/address.ts";
 import { errorMessage } from "../../base/error-message.ts";
 import { CommandFailed } from "../output/complain.ts";
-import type { Entrance } from "./settings.ts";
+import { refuseRemote, type Entrance } from "./entrance.ts";
 
 /** Thousands of connections arrive at once when an application starts. */
 const BACKLOG = 4_096;
 
 const MISSING_ADDRESS: readonly unknown[] = ["EADDRNOTAVAIL", "EAFNOSUPPORT"];
 
+/** See sd_listen_fds(3). */
+const FIRST_INHERITED_DESCRIPTOR = 3;
+
 export class Listeners {
   readonly #servers: Server[] = [];
 
-  /** Rejects with `CommandFailed`, and then leaves no socket open. */
+  /**
+   * Uses the sockets that systemd has passed, if any, instead of the entrance's. Those stay open between two agents, and
+   * may already have connections. Rejects with `CommandFailed`, and then leaves no socket open.
+   */
   async open(
     entrance: Entrance,
     accept: (socket: Socket) => void,
     onError: (error: Error) => void,
   ): Promise<void> {
-    const listen = async (options: ListenOptions): Promise<Server> => {
+    const listen = async (options: ListenOptions | { fd: number }): Promise<Server> => {
       const server = createServer({ allowHalfOpen: true, noDelay: true, keepAlive: true }, accept);
-      await once(server.listen({ ...options, backlog: BACKLOG }), "listening");
+      await once(server.listen(options, BACKLOG), "listening");
       this.#servers.push(server.on("error", onError));
       return server;
     };
+    const inherited = inheritedDescriptors();
+    for (const fd of inherited) {
+      try {
+        const bound = (await listen({ fd })).address() ?? "";
+        if (typeof bound === "string") continue;
+        const { allowsRemote = false } = entrance;
+        refuseRemote({ hosts: [bound.address], port: bound.port, allowsRemote });
+      } catch (thrown) {
+        this.close();
+        throw new CommandFailed(
+          `cannot use a socket from systemd: ${errorMessage(thrown as Error)}`,
+        );
+      }
+    }
+    if (inherited.length > 0) return;
     if ("path" in entrance) {
       const { path } = entrance;
       try {
@@ -55,7 +76,7 @@ export class Listeners {
 
   get addresses(): string[] {
     return this.#servers.map((server) => {
-      const bound = server.address() ?? "";
+      const bound = server.address() ?? "a Unix socket from systemd";
       return typeof bound === "string"
         ? bound
         : formatEndpoint({ host: bound.address, port: bound.port });
@@ -66,8 +87,8 @@ export class Listeners {
   isPeerOf({ localAddress, remoteAddress = "", remotePort }: Socket): boolean {
     const isThisMachine = remoteAddress === localAddress || isLoopback(remoteAddress);
     return this.#servers.some((server) => {
-      const bound = server.address();
-      if (bound === null || typeof bound === "string" || bound.port !== remotePort) return false;
+      const bound = server.address() ?? "";
+      if (typeof bound === "string" || bound.port !== remotePort) return false;
       const isWildcard =
         bound.address === "::" || (bound.address === "0.0.0.0" && !remoteAddress.includes(":"));
       return isWildcard ? isThisMachine : bound.address === remoteAddress;
@@ -77,6 +98,12 @@ export class Listeners {
   close(): void {
     for (const server of this.#servers.splice(0)) server.close();
   }
+}
+
+function inheritedDescriptors(): number[] {
+  const { LISTEN_PID: pid, LISTEN_FDS: count } = process.env;
+  const length = pid === String(process.pid) ? Number(count) : 0;
+  return Array.from({ length }, (_, index) => FIRST_INHERITED_DESCRIPTOR + index);
 }
 
 /** True for the socket file that a killed process has left behind. */

@@ -2,7 +2,7 @@
 import { readFileSync, statSync, watchFile } from "node:fs";
 import { createSecureContext, type ConnectionOptions } from "node:tls";
 import type { Login } from "../../agent/frames.ts";
-import { formatEndpoint, isIpv4, isLoopback } from "../../base/address.ts";
+import { formatEndpoint } from "../../base/address.ts";
 import { errorMessage } from "../../base/error-message.ts";
 import type { Configuration } from "../../config/configuration.ts";
 import { toBytes } from "../../config/values.ts";
@@ -12,28 +12,6 @@ import { loadProcessConfiguration, type SplitOptions } from "../own-options.ts";
 
 /** The interval at which the files are checked for changes. Unlike events, polling notices a replaced symbolic link. */
 const WATCH_MS = 1_000;
-
-/** Where the agent accepts the application's connections. A host that starts with `-` is optional. */
-export type Entrance =
-  | { readonly path: string }
-  | { readonly hosts: readonly string[]; readonly port: number };
-
-export function entranceOf({ own }: SplitOptions, { bind, port, given }: Configuration): Entrance {
-  const path = own.get("unixsocket");
-  if (path === undefined) return { hosts: bind, port };
-  if (path === "") throw new UsageError("--unixsocket needs a path");
-  if (given.has("port")) throw new UsageError("give either --unixsocket or --port, but not both");
-  return { path };
-}
-
-/** Returns the first host of the entrance that other machines may be able to reach. */
-export function remoteHost(entrance: Entrance): string | undefined {
-  const isLocal = (host: string): boolean =>
-    host === "localhost" || host === "::1" || (isIpv4(host) && isLoopback(host));
-  return "path" in entrance
-    ? undefined
-    : entrance.hosts.find((host) => !isLocal(host.replace(/^-/, "")));
-}
 
 /** What the agent needs to reach the cluster. */
 export interface Access {

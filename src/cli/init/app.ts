@@ -4,10 +4,10 @@ import { dirname } from "node:path";
 import { formatEndpoint } from "../../base/address.ts";
 import { addressOf, targetOf } from "../connection/target.ts";
 import { CommandFailed, UsageError, warn } from "../output/complain.ts";
-import { APP_AGENT_PORT, APP_COMMAND, APP_LIMITS } from "../own-commands.ts";
+import { APP_AGENT_PORT, APP_COMMAND, APP_LIMITS, SUGGESTED_AGENT_PORT } from "../own-commands.ts";
 import { loadProcessConfiguration, ownNumber, splitOptions } from "../own-options.ts";
+import { AGENT_CONF, agentUnit, agentUnitFiles } from "./agent-units.ts";
 import {
-  AGENT_CONF,
   APP_NAME,
   appDirectory,
   appFiles,
@@ -73,20 +73,67 @@ export async function app(argv: readonly string[]): Promise<void> {
   });
 
   const path = directory.path(files);
-  const lines = isNew
-    ? [
-        `Created the application ${name}. Install ${path} on each of its machines:`,
-        `  scp -r ${directory.shellPath(files)} HOST: && ssh -t HOST sudo sh ${files}/install.sh`,
-        `The application then connects to redis://localhost:${agentPort}.`,
-      ]
-    : [`The cluster has the application ${name}. ${path} already existed, and is unchanged.`];
+  const port = configuredPort(directory, files);
+  const isOutdated = !directory.has(`${files}/${agentUnit(name)}.socket`);
+  if (isOutdated) regenerateUnits(directory, name);
+  const done = isNew
+    ? `Created the application ${name}.`
+    : `The application ${name} has new units and a new install.sh; the earlier ones end in .old.`;
+  const lines =
+    isNew || isOutdated
+      ? [
+          `${done} Install ${path} on each of its machines:`,
+          `  scp -r ${directory.shellPath(files)} HOST: && ssh -t HOST sudo sh ${files}/install.sh`,
+        ]
+      : [`The cluster has the application ${name}. ${path} already existed, and is unchanged.`];
+  if (isNew)
+    lines.push(
+      `The application then connects to redis://localhost:${port}.`,
+      ...portAdvice(directory, files),
+    );
   process.stdout.write(`${lines.join("\n")}\n`);
+  if (own.has("agent-port") && port !== agentPort)
+    warn(
+      `warning: the agent keeps port ${port}; change it in ${directory.path(`${files}/${AGENT_CONF}`)}`,
+    );
   if (isNew && addresses.length === 1) {
     warn(
       `warning: the agent knows only one node, so it cannot fail over; list any others in ${directory.path(`${files}/${AGENT_CONF}`)}`,
     );
   }
   warnIfMisplaced(directory, files, configuration.configFile);
+}
+
+function configuredPort(directory: Directory, files: string): number {
+  const file = `${files}/${AGENT_CONF}`;
+  const text = directory.has(file) ? directory.read(file) : "";
+  return Number(/^\s*port\s+["']?(\d+)/im.exec(text)?.[1] ?? APP_AGENT_PORT);
+}
+
+/** Suggests a free port if the application shares its port with Redis or with another application. */
+function portAdvice(directory: Directory, files: string): string[] {
+  const others = directory
+    .list(new RegExp(`^${appDirectory(APP_NAME)}$`))
+    .filter((each) => each !== files);
+  const users = new Map(others.map((each) => [configuredPort(directory, each), each]));
+  const rival = users.set(APP_AGENT_PORT, "Redis").get(configuredPort(directory, files));
+  if (rival === undefined) return [];
+  let free = SUGGESTED_AGENT_PORT;
+  while (users.has(free)) free += 1;
+  return [
+    `${rival} has the same port. To give this application its own, first set "port ${free}" in ${directory.path(`${files}/${AGENT_CONF}`)}.`,
+  ];
+}
+
+/** Upgrades a directory of release 0.12.0 or earlier. The replaced files are kept, because they may have been edited. */
+function regenerateUnits(directory: Directory, name: string): void {
+  const files = appDirectory(name);
+  const secrets = ["password", "ca.pem"].filter((file) => directory.has(`${files}/${file}`));
+  const units = agentUnitFiles(name, configuredPort(directory, files), secrets);
+  for (const path of Object.keys(units).map((file) => `${files}/${file}`)) {
+    if (directory.has(path) && !directory.has(`${path}.old`)) directory.move(path, `${path}.old`);
+  }
+  directory.update(files, units);
 }
 
 /** `paxlock init` gives a new CA and new addresses only to the applications in its own directory. */

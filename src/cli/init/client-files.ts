@@ -1,11 +1,10 @@
 /** The texts of the directories of the cluster's clients: the administrator, Prometheus and applications. */
 import { createHash, randomBytes } from "node:crypto";
+import { AGENT_CONF, agentUnitFiles } from "./agent-units.ts";
 import { addressesOn, type Cluster } from "./cluster.ts";
 import type { Files } from "./directory.ts";
-import { installChecks, installFiles, SANDBOX } from "./systemd.ts";
 
 export const ADMIN_CONF = "paxlock.conf";
-export const AGENT_CONF = "agent.conf";
 export const SCRAPE_FILE = "scrape.yaml";
 
 /** The name of both the user and its directory. */
@@ -79,16 +78,7 @@ export interface Application {
   readonly agentPort: number;
 }
 
-const PORT_CHECK = `# The application would silently take its locks from another agent or a Redis server on the same port.
-port=$(sed -n 's/^port  *\\([1-9][0-9]*\\).*/\\1/p' ${AGENT_CONF} | tail -n 1)
-if [ -n "$port" ] && ! grep -q "^bind " ${AGENT_CONF} && ! grep -qsw "^port  *$port" $target/${AGENT_CONF}; then
-  node -e 'const server = net.createServer().listen(process.argv[1], "127.0.0.1", () => server.close())' "$port" 2>/dev/null ||
-    fail "port $port is in use on this machine; stop the program that uses it, or set another port in ${AGENT_CONF}"
-fi`;
-
 export function appFiles({ name, password, addresses, ca, agentPort }: Application): Files {
-  const service = `paxlock-agent-${name}.service`;
-  const target = `/etc/paxlock-agent-${name}`;
   const secrets = { ...passwordFiles(name, password), ...(ca !== null && { "ca.pem": ca }) };
   const configuration = `# The agent of the application ${name}. "paxlock help agent" explains the options.
 paths-relative-to config-file
@@ -101,37 +91,6 @@ address ${addresses.join(",")}
 ${ca === null ? "" : "tls-ca-cert-file ca.pem\n"}user ${name}
 requirepass-file password
 `;
-  const unit = `[Unit]
-Description=Paxlock agent of ${name}
-After=network.target
-StartLimitIntervalSec=0
-
-[Service]
-ExecStart=paxlock agent --config ${target}/${AGENT_CONF}
-# A unit with After=${service} starts once the agent is ready, or after 30 seconds.
-ExecStartPost=-paxlock agent --config ${target}/${AGENT_CONF} --ready --wait 30s
-User=paxlock-agent
-Restart=on-failure
-RestartSec=1
-TimeoutStopSec=30
-LimitNOFILE=20000
-
-${SANDBOX}
-
-[Install]
-WantedBy=multi-user.target
-`;
-  const install = `#!/bin/sh
-# Installs and starts the agent of ${name}. Run it again to install changed files; it does not restart the agent.
-${installChecks(target, AGENT_CONF)}
-
-${PORT_CHECK}
-
-${installFiles("paxlock-agent", AGENT_CONF, Object.keys(secrets))}
-install -m 644 -t /etc/systemd/system ${service}
-systemctl daemon-reload
-systemctl enable --now ${service}
-echo "Installed the agent of ${name}. Delete $PWD, which contains a password."
-`;
-  return { ...secrets, [AGENT_CONF]: configuration, [service]: unit, "install.sh": install };
+  const units = agentUnitFiles(name, agentPort, Object.keys(secrets));
+  return { ...secrets, [AGENT_CONF]: configuration, ...units };
 }

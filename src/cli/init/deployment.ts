@@ -3,6 +3,7 @@
  * change rewrites only certificates and the lines that list the members.
  */
 import { CommandFailed, warn } from "../output/complain.ts";
+import { AGENT_CONF } from "./agent-units.ts";
 import {
   certificateOf,
   certificatesIn,
@@ -14,7 +15,6 @@ import {
   addressLine,
   ADMIN_CONF,
   adminConfiguration,
-  AGENT_CONF,
   APP_NAME,
   appDirectory,
   newPassword,

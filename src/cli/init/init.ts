@@ -8,7 +8,7 @@ import { CLUSTER_NODES_MAX, NODE_ID_MAX } from "../../base/limits.ts";
 import { findOption } from "../../config/options.ts";
 import { parseValue, quote, toBytes } from "../../config/values.ts";
 import { UsageError, warn } from "../output/complain.ts";
-import { INIT_COMMAND, INIT_PORTS } from "../own-commands.ts";
+import { INIT_COMMAND, INIT_PORTS, SUGGESTED_AGENT_PORT } from "../own-commands.ts";
 import { ownNumber, splitOptions, type SplitOptions } from "../own-options.ts";
 import { NODE_DAYS } from "./certificates.ts";
 import { ADMIN_CONF, PROMETHEUS } from "./client-files.ts";
@@ -97,9 +97,9 @@ async function create({ directory, hosts, own }: Request): Promise<string[]> {
     `Wrote the files of cluster ${cluster.id}. Keep ${directory.path(ADMIN)} secret, and back it up.`,
     ...installSteps(directory, cluster.members, " --bootstrap"),
     "",
-    "Then create an application, and the user for monitoring:",
+    "Then create each application with its own port, and the user for monitoring:",
     `  export PAXLOCK_CONFIG=${shellWord(resolve(directory.path(`${ADMIN}/${ADMIN_CONF}`)))}`,
-    `  paxlock app create NAME${directory.option}`,
+    `  paxlock app create NAME --agent-port ${SUGGESTED_AGENT_PORT}${directory.option}`,
     `  paxlock call < ${directory.shellPath(`${PROMETHEUS}/create-user.txt`)}`,
   ];
 }

@@ -3,7 +3,7 @@ import { isIP } from "node:net";
 import { BOOTSTRAP_SIGNAL, DATA_FILE, RESTORE_SIGNAL } from "../../storage/format.ts";
 import { peersOf, type Cluster, type Member } from "./cluster.ts";
 import type { Files } from "./directory.ts";
-import { installChecks, installFiles, SANDBOX } from "./systemd.ts";
+import { awaitService, installChecks, installFiles, SANDBOX } from "./systemd.ts";
 
 export const NODE_CONF = "node.conf";
 
@@ -119,6 +119,8 @@ ${start === "join" ? "" : bootstrap}
 install -m 644 -t /etc/systemd/system paxlock.service paxlock-backup.service paxlock-backup.timer
 systemctl daemon-reload
 systemctl enable --now paxlock.service paxlock-backup.timer
+
+${awaitService("paxlock.service", `paxlock call PING --config $target/${NODE_CONF} --timeout 5s`)}
 echo "Installed node ${id}. Delete $PWD, which contains secrets. For the log, run: journalctl -u paxlock"
 `;
 }

@@ -33,7 +33,7 @@ fail() { echo "install.sh: $*" >&2; exit 1; }
 
 # systemd looks for programs only in these directories.
 PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
-paxlock --version >/dev/null || fail "install node and paxlock in /usr/local/bin or /usr/bin"
+paxlock --version >/dev/null || fail "install paxlock in /usr/local/bin or /usr/bin"
 
 target=${target}
 if [ -e $target/${configuration} ] && ! cmp -s $target/${configuration} $target/.as-installed &&
@@ -54,4 +54,24 @@ group=$(id -g ${user})
 install -d -g "$group" -m 750 $target
 install -C -g "$group" -m 640 -t $target ${[configuration, ...others].join(" ")}
 install -m 600 ${configuration} $target/.as-installed`;
+}
+
+/**
+ * The lines of an install script that fail if a started service keeps exiting. They wait until the command `probe`
+ * succeeds. A service that only stays silent causes a warning, because it may be waiting for other machines.
+ */
+export function awaitService(unit: string, probe: string): string {
+  return `restarts() { systemctl show --property=NRestarts --value ${unit}; }
+before=$(restarts)
+attempts=0
+until problem=$(${probe} 2>&1); do
+  # One restart may still be due to the earlier files.
+  if systemctl is-failed --quiet ${unit} || [ "$(restarts)" -gt $((before + 1)) ]; then
+    journalctl --unit ${unit} --priority warning --lines 5 --output cat --no-pager >&2 || true
+    fail "${unit} does not stay running; see: journalctl -u ${unit}"
+  fi
+  attempts=$((attempts + 1))
+  [ $attempts -lt 15 ] || { echo "install.sh: warning: $problem" >&2; break; }
+  sleep 1
+done`;
 }
