@@ -252,6 +252,8 @@ export const FEATURES = {
   resetKeepsTenant: 16,
   /** A new tenant's record says that its connections cannot use keys after a refused SELECT. */
   strictSelect: 16,
+  /** The Cluster port reassigns only the hash slots of absent nodes. */
+  stableSlotTable: 16,
 } as const;
 
 /** The highest feature level that this build supports. */

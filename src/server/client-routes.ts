@@ -11,8 +11,8 @@ import { FEATURES } from "../machine/feature-level.ts";
 import { hostsOf, placementVersion } from "../machine/placement.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import { preferReady } from "./client-nodes.ts";
-import type { GroupRoute } from "./slot-table.ts";
-import { slotTable } from "./slot-table.ts";
+import type { AdvertisedRange, GroupRoute } from "./slot-table.ts";
+import { slotTable, withoutAbsent } from "./slot-table.ts";
 
 /**
  * No client is redirected until the table has been unchanged for this many leader leases. By then every node either has
@@ -102,13 +102,22 @@ export class ClientRoutes implements ClientRoutesPort {
     return `${routes.version} ${placementVersion(routes.map)} ${this.#refreshes}`;
   }
 
+  #divide(groups: readonly GroupRoute[]): readonly AdvertisedRange[] {
+    const ready = this.#nodes.map(({ node }) => node);
+    if (this.#context.group(0).summary.level < FEATURES.stableSlotTable)
+      return slotTable(groups, ready);
+    const members = this.#context.members.map(({ id }) => id).sort((a, b) => a - b);
+    const table = withoutAbsent(slotTable(groups, members), ready);
+    return table.length > 0 ? table : slotTable(groups, ready);
+  }
+
   #table(db: number): Table {
     const { self, clock } = this.#context;
     const version = this.#version;
     const known = this.#tables.get(namespaceOf(db));
     if (known?.version === version) return known;
     const byId = new Map(this.#nodes.map((node) => [node.node, node]));
-    const ranges = slotTable(this.groups(db), [...byId.keys()]).flatMap((range) => {
+    const ranges = this.#divide(this.groups(db)).flatMap((range) => {
       const node = byId.get(range.node);
       return node === undefined ? [] : [{ ...range, node }];
     });

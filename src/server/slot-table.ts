@@ -1,5 +1,5 @@
 /**
- * Divides the hash slots of one namespace among the nodes that have a Cluster port.
+ * Divides the hash slots of one namespace among the nodes, for the Cluster port.
  *
  * Groups with the same hosts form a pool, and each host advertises an equal share of the pool's slots. Sending all
  * clients to a leader would only make the busiest node busier. Without placement there is one pool, so each node
@@ -54,6 +54,28 @@ export function slotTable(
     );
   });
   return joinAdjacent(ranges.sort((a, b) => a.first - b.first));
+}
+
+/**
+ * Gives each range of an absent node to the node of the range before it, wrapping around. Returns no ranges if all
+ * nodes of the table are absent.
+ *
+ * Redisson finds its connections to a node by the first slot of one of the node's ranges. If a returning node takes
+ * that slot while the node gains others, Redisson routes those wrongly for good. So ranges are extended, and not divided.
+ */
+export function withoutAbsent(
+  table: readonly AdvertisedRange[],
+  present: readonly NodeId[],
+): AdvertisedRange[] {
+  const last = table.findLast(({ node }) => present.includes(node));
+  if (last === undefined) return [];
+  let { node } = last;
+  return joinAdjacent(
+    table.map((range) => {
+      if (present.includes(range.node)) ({ node } = range);
+      return { ...range, node };
+    }),
+  );
 }
 
 /** Returns the main owner of each block. A block that is entirely in transit counts as part of the block before it. */

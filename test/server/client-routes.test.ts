@@ -9,12 +9,14 @@ import type { MapReply, Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";
 import type { Session } from "../../src/commands/session.ts";
 import { planCommand } from "../../src/commands/table.ts";
+import { NO_OP } from "../../src/group/no-op.ts";
+import { FEATURES } from "../../src/machine/feature-level.ts";
 import { ClientRoutes } from "../../src/server/client-routes.ts";
 import type { GroupRoute } from "../../src/server/slot-table.ts";
 import { slotTable } from "../../src/server/slot-table.ts";
 import { edit, placedWorld } from "../cluster/placement/placed-world.ts";
 import { fakeServer, fakeSession, words } from "../commands/fakes.ts";
-import type { ClusterWorld } from "../replica/cluster-world.ts";
+import { ClusterWorld } from "../replica/cluster-world.ts";
 import { suite } from "../support/suite.ts";
 
 const SIX = [1, 2, 3, 4, 5, 6];
@@ -42,7 +44,60 @@ function routesAt(world: ClusterWorld, id: NodeId, redirects = true): ClientRout
   return routes;
 }
 
+function tableWith(world: ClusterWorld, ready: readonly NodeId[]) {
+  const routes = routesAt(world, 1);
+  routes.setNodes(ready.map((node) => ({ node, host: "", ports: new Map([["cluster", 7000]]) })));
+  return routes.table(0).map(({ first, last, node }) => ({ first, last, node: node.node }));
+}
+
+/** Returns a cluster that has reached its feature level. */
+function written(world: ClusterWorld): ClusterWorld {
+  world.answered(world.leader(0).write(0, NO_OP));
+  world.pass(1_000);
+  return world;
+}
+
 suite("server/client-routes", (test) => {
+  for (const [title, start] of [
+    ["without placement", () => ClusterWorld.ready({ nodes: 5, groups: 1 })],
+    ["with placement", placedWorld],
+  ] as const) {
+    test(`${title}, Redisson can follow any change of the ready nodes`, () => {
+      const world = written(start());
+      const ids = world.nodes.map(({ id }) => id);
+      const states = Array.from({ length: 2 ** ids.length - 1 }, (_, index) => {
+        const ready = ids.filter((id) => ((index + 1) >> (id - 1)) & 1);
+        const table = tableWith(world, ready);
+        const at = (slot: number) =>
+          table.find(({ first, last }) => first <= slot && slot <= last)?.node ?? 0;
+        return { ready, table, at };
+      });
+      for (const before of states) {
+        for (const after of states) {
+          for (const { first } of [...before.table, ...after.table]) {
+            const [from, to] = [before.at(first), after.at(first)];
+            const where = `slot ${first}, from nodes ${before.ready.join()} to ${after.ready.join()}`;
+            assert.ok(after.ready.includes(to), `${where}: no ready node`);
+            if (from === to || !before.ready.includes(to)) continue;
+            assert.not.ok(after.ready.includes(from), `${where}: moved between healthy nodes`);
+            assert.ok(
+              before.table.every((range) => range.node !== to || after.at(range.first) === to),
+              `${where}: the node that gains it has lost the start of a range`,
+            );
+          }
+        }
+      }
+    });
+  }
+
+  test("while a node of an older release is a member, the ready nodes share all slots equally", () => {
+    const featureLevels = { 3: FEATURES.stableSlotTable - 1 };
+    assert.equal(tableWith(written(ClusterWorld.ready({ groups: 1, featureLevels })), [1, 3]), [
+      { first: 0, last: 8191, node: 1 },
+      { first: 8192, last: 16_383, node: 3 },
+    ]);
+  });
+
   test("without placement, a new cluster advertises equal slot ranges in order of node id", () => {
     for (let count = 1; count <= 16; count += 1) {
       const start = (id: number): number => Math.ceil((id * HASH_SLOTS) / count);
@@ -71,7 +126,7 @@ suite("server/client-routes", (test) => {
     assert.is(shown([tied, rest], SIX), HALVES);
   });
 
-  test("the slots of an unreachable host go to the other hosts, or to all nodes if there is none", () => {
+  test("the slots of a host that is not listed go to the other hosts, or to all nodes if there is none", () => {
     const groups = [group([1, 2, 3], 0, [0, 8191]), group([4, 5, 6], 0, [8192, 16383])];
     assert.is(shown(groups, [1, 2, 4]), "0-4095:1 4096-8191:2 8192-16383:4");
     assert.is(shown(groups, [1, 2]), "0-8191:1 8192-16383:2");
