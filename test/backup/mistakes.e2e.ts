@@ -42,6 +42,28 @@ suite(
       });
     });
 
+    test("a raised step limit is restored, or reported if the new election timeout is too short for it", () =>
+      withTemporaryDirectory(async (directory) => {
+        const patient = ["--election-timeout", "2000"];
+        await withPaxlock({ args: patient, directory }, async (node) => {
+          const client = await node.client();
+          await client.call("SET", "k", "v");
+          assert.is(await client.call("PAXOS.STEPLIMIT", 60_000_000), "OK");
+          await node.stop();
+        });
+        for (const fits of [true, false]) {
+          const args = ["--cluster-id", "new", "--groups", "2", ...(fits ? patient : [])];
+          await withPaxlock({ args: [...args, "--bootstrap", "restore"] }, async (node) => {
+            const options = ["--hold", "1h", "--port", String(node.port)];
+            const { code, stderr } = await runPaxlock(["restore", directory, ...options]);
+            assert.is(code, 0, stderr);
+            assert.is(/--election-timeout.*PAXOS.STEPLIMIT 60000000/.test(stderr), !fits, stderr);
+            const steps = await (await node.client()).call("PAXOS.STEPLIMIT");
+            assert.is(steps, fits ? 60_000_000 : 20_000_000);
+          });
+        }
+      }));
+
     for (const [kind, argsOf] of [
       ["other --peers", soleMember],
       ["the same options", async () => Promise.resolve(["--cluster-id", "locks"])],

@@ -31,6 +31,7 @@ import { ClusterPort } from "./cluster-port.ts";
 import { usersKeepingLogin } from "./login-password.ts";
 import { probeOldCluster } from "./old-cluster.ts";
 import { freezeWarning, lines, planText, restoreReport } from "./report.ts";
+import { restoreStepLimit } from "./step-limit.ts";
 
 const FREEZE_MS_MAX = 365 * 24 * 3_600_000;
 
@@ -129,11 +130,16 @@ class RestoreCommand {
     }
     if (plan.kind === "refused") throw new CommandFailed(plan.reason);
     if (plan.kind === "load") {
+      // This comes first, because the restored default user may lack the permission.
+      const hasStepLimit = (await restoreStepLimit(copy, this.#port.client)) === null;
       const steps = restoreSteps({ ...copy, users: users ?? copy.users }, plan);
       const outcome = await this.#run(steps, NOT_COMPLETE);
       if (outcome.kind === "refused") throw new CommandFailed(outcome.reason);
       if (outcome.kind === "restored") {
         process.stdout.write(restoreReport(copy, plan, { cluster, keys: outcome.keys }));
+        // A new cluster may have reached its feature level only with the writes of the restore.
+        const warning = hasStepLimit ? null : await restoreStepLimit(copy, this.#port.client);
+        if (warning !== null) warn(warning);
         return;
       }
     }
