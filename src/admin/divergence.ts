@@ -70,7 +70,7 @@ function describe(group: GroupId, findings: readonly Finding[]): string {
   const minority = nodeList(outvotedNodes(agreeing));
   if (agreeing.length > 0) {
     const effect = isEnforced ? "the majority continues alone" : NOT_ENFORCED;
-    return `replicas have diverged ${place}: ${effect}. Stop ${minority} now, because a diverged node can keep outdated permissions and the locks that are bound to its connections. Keep the data as evidence, and replace ${minority}`;
+    return `replicas have diverged ${place}: ${effect}. Stop ${minority} now, keep the data as evidence, and replace ${minority}`;
   }
   const involved = nodeList(sorted([...findings, ...mismatches].map(({ node }) => node)));
   const effect = isEnforced ? "they serve nothing until a majority agrees" : NOT_ENFORCED;

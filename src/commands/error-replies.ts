@@ -5,7 +5,9 @@
  * Clients match on error codes and sometimes on whole messages, so an error that exists in Redis must have
  * exactly the same text. A new error code needs a row in `error-codes.ts`.
  */
+import { quarantineReason } from "../admin/divergence.ts";
 import { cText } from "../base/bytes.ts";
+import type { GroupId } from "../base/ids.ts";
 import {
   COMBINED_ELEMENTS_MAX,
   CONNECTION_SUBSCRIPTIONS_MAX,
@@ -400,6 +402,11 @@ export function moved(slot: number, host: string, port: number): ErrorReply {
 export const NO_LEADER_HEARD = errorReply("CLUSTERDOWN this node hears no leader: ask another one");
 export function nodeUnready(reason: string): ErrorReply {
   return errorReply(`CLUSTERDOWN ${reason}; use another node`);
+}
+export function quarantined(group: GroupId): ErrorReply {
+  return errorReply(
+    `CLUSTERDOWN ${quarantineReason(group)}; nothing was changed, use another node`,
+  );
 }
 export const USERS_UNCONFIRMED = errorReply(
   "CLUSTERDOWN this node has restarted and has not yet confirmed its users with a majority; retry, or use another node",

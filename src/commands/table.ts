@@ -348,7 +348,9 @@ function admissionError(
     if (restore !== null) return restore === "loading" ? SLOTS_LOADING : errors.AWAITING_RESTORE;
     session.usesData = true;
   }
-  if (!mayRun(server.usersState(session.user), spec)) return errors.USERS_UNCONFIRMED;
+  const users = server.usersState(session.user);
+  if (!mayRun(users, spec))
+    return users === "quarantined" ? errors.quarantined(0) : errors.USERS_UNCONFIRMED;
   // Tenant databases need no feature-level check, because every group knows a tenant before a user can log in to it.
   const isRedlock = session.db >= DATABASES && !isTenantDatabase(session.db);
   if (isRedlock && server.featureLevel() < FEATURES.redlockDatabases) {

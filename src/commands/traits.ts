@@ -28,7 +28,7 @@ export type Restriction =
   | "sentinel"
   /** That client has no login, under `sentinel-auth no`. The command must neither reveal nor change data. */
   | "discovery"
-  /** The two states of `access/unconfirmed-users.ts`. The command must neither read keys nor change the cluster. */
+  /** States of `access/unconfirmed-users.ts`. The command must neither read keys nor change the cluster. */
   | "catching-up"
   | "no-majority"
   /**

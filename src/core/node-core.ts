@@ -188,6 +188,7 @@ export class NodeCore implements NodeContext {
         this.history.recordAction(`balancer: ${event.action} (${event.reason})`, "");
       if (event.kind === "address" && event.problem === "")
         this.history.recordAction(`node ${event.node} has moved to ${event.address}`, "");
+      if (event.kind === "divergence" && event.isQuarantined) options.onSessionsLost?.();
       options.onEvent?.(event);
     };
     const pin = new LevelPin(options.pinnedLevel ?? 0, options.boot === 1, () =>

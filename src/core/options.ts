@@ -32,7 +32,7 @@ export interface CoreOptions extends ReplicaOptions, RouterOptions {
   readonly traces?: boolean;
   /** Called when a split has given databases to another cluster. Their clients must be disconnected. */
   readonly onSplit?: () => void;
-  /** Called when a group has been abandoned. Clients that may have had a bound lock in it must be disconnected. */
+  /** Called when a group is abandoned or quarantined. Clients that may have a bound lock in it must be disconnected. */
   readonly onSessionsLost?: () => void;
   readonly onEvent?: (event: NodeEvent) => void;
   /** Delivers a message from another node to the subscribers on this node. */

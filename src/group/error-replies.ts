@@ -1,6 +1,5 @@
 /** The errors for requests that did not reach a group, or whose outcome is unknown. */
-import { quarantineReason } from "../admin/divergence.ts";
-import type { GroupId, NodeId } from "../base/ids.ts";
+import type { NodeId } from "../base/ids.ts";
 import { ELEMENT_ANSWER_KEPT_MS, SCRIPT_RERUNS_MAX } from "../base/limits.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import { errorReply } from "../base/reply.ts";
@@ -40,12 +39,6 @@ export const TOO_MANY_FOREIGN_KEYS = errorReply(
 export const STOPPING = errorReply(
   "TRYAGAIN the node is stopping; retry on another node or after restart",
 );
-
-export function quarantined(group: GroupId): ErrorReply {
-  return errorReply(
-    `CLUSTERDOWN ${quarantineReason(group)}; nothing was changed, use another node`,
-  );
-}
 
 /** The request timed out before it was sent or proposed. */
 export const NO_LEADER_IN_TIME = errorReply(

@@ -254,6 +254,8 @@ export const FEATURES = {
   strictSelect: 16,
   /** The Cluster port reassigns only the hash slots of absent nodes. */
   stableSlotTable: 16,
+  /** A quarantined node disconnects the clients with bound locks. This depends on its release, and not on the level in use. */
+  quarantinedSessions: 16,
 } as const;
 
 /** The highest feature level that this build supports. */

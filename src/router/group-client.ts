@@ -5,6 +5,7 @@ import type { Ballot, GroupId, Millis, NodeId } from "../base/ids.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import { BOOTSTRAP_WAIT_MS, bootstrapLevel } from "../group/bootstrap-level.ts";
 import type { PeerContext } from "../group/context.ts";
+import { quarantined } from "../commands/error-replies.ts";
 import * as errors from "../group/error-replies.ts";
 import type { Group } from "../group/group.ts";
 import { NO_OP } from "../group/no-op.ts";
@@ -129,7 +130,7 @@ export class GroupClient implements Group {
   }
 
   get #quarantineError(): ErrorReply | null {
-    return this.hosted?.agreement.isQuarantined === true ? errors.quarantined(this.id) : null;
+    return this.hosted?.agreement.isQuarantined === true ? quarantined(this.id) : null;
   }
 
   write(operation: Operation, sink: ReplySink): void {

@@ -10,6 +10,7 @@ export function registerFrontEnd(
   { server, port }: { readonly server: Server; readonly port: ServerPort },
   electionTicks: number,
 ): void {
+  server.areUsersQuarantined = () => core.checks.isAlert && core.checks.quarantined.includes(0);
   server.serveAgents(core);
   core.clients.start({
     isReady: () => isReady(port),

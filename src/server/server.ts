@@ -104,6 +104,8 @@ export class Server {
   tlsError = (error: ErrorReply): ErrorReply => error;
   /** True while this node is too degraded to deliver the messages of log entries in time. */
   isUnready = (): boolean => false;
+  /** True if the replica that stores the users is quarantined. */
+  areUsersQuarantined = (): boolean => false;
   /** Null until the node serves. Until then, only the default user is known. */
   #users: UserWatch | null = null;
   /** Null until the node serves. */
@@ -111,6 +113,7 @@ export class Server {
   #nextId = 1;
   #flushScheduled = false;
   #stopping = false;
+  #wasQuarantined = false;
   #evacuation: Evacuation | null = null;
   #caller: Connection | null = null;
   #subscriberLimits: OutputLimits = NO_LIMITS;
@@ -225,6 +228,7 @@ export class Server {
   }
 
   usersState(user: string): UsersState {
+    if (this.areUsersQuarantined()) return "quarantined";
     return this.#users?.stateFor(user) ?? "confirmed";
   }
 
@@ -636,8 +640,17 @@ export class Server {
     this.#links?.sweep(now);
     const limitMs = this.#settings.values.idleTimeoutSeconds * 1000;
     const isUnready = this.isUnready();
+    // Agents get the time between two sweeps to leave, because they cannot resume a subscriber here.
+    const isQuarantined = this.#wasQuarantined;
+    this.#wasQuarantined = this.areUsersQuarantined();
     for (const connection of this.#connections.values()) {
       if (connection.closeIfOverLimit() || connection.lifecycle.closeIfOverdue()) continue;
+      if (isQuarantined && receivesUnasked(connection)) {
+        // An agent then resends the unanswered commands through another node.
+        connection.stream?.dismissed();
+        connection.destroy();
+        continue;
+      }
       // An agent moves its subscribers itself, if another node is ready.
       if (isUnready && connection.stream === null && mustMoveForMessages(connection)) {
         connection.kill();
@@ -685,6 +698,11 @@ const SOCKETS = { allowHalfOpen: true, noDelay: true } as const;
 function mustMoveForMessages({ session }: Connection): boolean {
   if (session.listener === "sentinel" || (session.lockSession?.touched.size ?? 0) > 0) return false;
   return isSubscriber(session) || session.tracking !== null;
+}
+
+/** True for a client that may receive data without a further command, and so without a check of its permissions. */
+function receivesUnasked({ session }: Connection): boolean {
+  return isSubscriber(session) || session.tracking !== null || session.isMonitor || session.blocked;
 }
 
 function tlsListener(tls: ClientTls, accept: (socket: Socket) => void): NetServer {

@@ -1,7 +1,10 @@
 /** The steps of "Replicas differ" in `docs/operations.md`, with real processes and a planted determinism bug. */
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { Redis } from "ioredis";
 import * as assert from "uvu/assert";
+import { withAgent } from "../support/agent-process.ts";
+import { move, taken, textOf } from "../support/moves.ts";
 import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import type { Paxlock } from "../support/paxlock-process.ts";
@@ -84,6 +87,44 @@ suite(
           for (const id of cluster.ids)
             await cluster.node(id).restart(undefined, ["--replica-mismatch", "warn"]);
           assert.ok((await tokenFrom(bad, "after")) > 500);
+        }),
+      ));
+
+    test("a quarantined node gives up its bound locks and serves no revoked user, and an agent's subscriber moves", () =>
+      withPlantedBug(SKIPS_TOKENS, (root) =>
+        withPaxlockCluster({ args: ["--groups", "2"] }, async (cluster) => {
+          const [bad, good] = [cluster.node(1), cluster.node(2)];
+          await bad.restart(root, ["--zone", "500"]);
+          await cluster.untilWell();
+          const [admin, user] = [await good.client(), await bad.client()];
+          // The key "b" is in group 0 with the users, and "a" is in group 1.
+          await move(admin, "KEY", "trigger", "TO", 0);
+          await taken(admin, "ACL", "SETUSER", "app", "on", ">pw", "~*", "&*", "+@all");
+          assert.is(await taken(user, "AUTH", "app", "pw"), "OK");
+          const connect = (port: number) => new Redis({ port, retryStrategy: () => null });
+          const [holder, subscriber] = [connect(bad.port), connect(bad.port)];
+          assert.ok(await holder.call("LOCK.ACQUIRE", "b", "me", 0, "BIND"));
+          await subscriber.subscribe("news");
+
+          await withAgent({ nodes: [bad.port, good.port] }, async (agent) => {
+            const carried = connect(agent.port);
+            await carried.subscribe("news");
+            await tokenFrom(good, "trigger");
+            await untilQuarantined(cluster, [1]);
+            await taken(admin, "ACL", "DELUSER", "app");
+            for (const command of ["SET a v", "GET a", "PUBLISH news m", "MONITOR", "SHUTDOWN"])
+              assert.match(
+                textOf(await user.call(...command.split(" "))),
+                /CLUSTERDOWN .* quarantined/,
+              );
+            await until("the clients are disconnected", () =>
+              [holder, subscriber].every(({ status }) => status === "end"),
+            );
+            await tokenFrom(good, "b");
+            assert.match((await cli(bad, "status")).stdout, /diverged in group 0/);
+            assert.equal([carried.status, agent.closings], ["ready", []]);
+            carried.disconnect();
+          });
         }),
       ));
 

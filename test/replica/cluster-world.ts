@@ -351,6 +351,8 @@ export class TestNode {
   /** The cluster id of its data directory. */
   cluster = "test";
   boot = 0;
+  /** How often the node had to disconnect the clients with bound locks. */
+  sessionLosses = 0;
   /** The share of the time that the process reports as CPU time. */
   cpuShare = 0;
   /** Takes effect at the next start. */
@@ -420,6 +422,7 @@ export class TestNode {
       newSessionId: sessionIds(1 + this.id * 0x10000 + this.boot * 0x1000),
       onAnswered: () => undefined,
       onStorage: () => undefined,
+      onSessionsLost: () => void (this.sessionLosses += 1),
       onEvent: (event) => {
         this.events.push(event);
       },

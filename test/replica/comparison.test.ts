@@ -9,6 +9,7 @@ import { OK } from "../../src/base/reply.ts";
 import { viewCluster } from "../../src/commands/paxos/cluster-view.ts";
 import { stopObstacle } from "../../src/commands/paxos/stop-check.ts";
 import { NO_OP } from "../../src/group/no-op.ts";
+import { FEATURES } from "../../src/machine/feature-level.ts";
 import { READ_VERSION } from "../../src/router/lock-version.ts";
 import { suite } from "../support/suite.ts";
 import type { ClusterOptions, TestNode } from "./cluster-world.ts";
@@ -19,6 +20,7 @@ import {
   skipsTokens,
   WRONG_ACQUISITION_TIME,
 } from "./determinism-bugs.ts";
+import { acquire, LockClient } from "./lock-world.ts";
 import { setNx } from "./world.ts";
 
 const DETECTION_MS = 5_000;
@@ -102,6 +104,37 @@ suite("replica comparison", (test) => {
     three.kill();
     assert.not.ok(grants(world, two));
     assert.is(one.group(0).machine.digest(), evidence);
+  });
+
+  test("[Q3] the bound locks of a quarantined node end, unless they are resumed or its release keeps their clients", () => {
+    for (const isOlder of [false, true]) {
+      const featureLevels = isOlder ? { 2: FEATURES.quarantinedSessions - 1 } : {};
+      // The second group keeps the node from falling silent.
+      const { world, one, two, three } = start({ featureLevels, groups: 2 });
+      world.answered(one.admin("paxos.prefer", "node", "1"));
+      world.until("node 1 leads both groups", () => one.leads(1));
+      const names = ["0 left", "0 resumed", "0 healthy"];
+      const [, id = ""] = names.map((name) => {
+        const client = new LockClient(name === "0 healthy" ? three : two);
+        world.answered(client.ask(acquire(name, "me", { bind: true, ttlMs: 0 })));
+        return client.id();
+      });
+      const holders = () =>
+        names.map((key) => world.answered(one.read(0, { kind: "get", db: 0, key })));
+      plant(two, skipsTokens(1));
+      grants(world, one);
+      world.until("node 2 is quarantined", () => quarantined(world).includes(2));
+      assert.equal(
+        world.nodes.map(({ sessionLosses }) => sessionLosses),
+        [0, 1, 0],
+      );
+
+      world.pass(one.core.timings.sessionTimeoutMs);
+      assert.equal(holders(), ["me", "me", "me"]);
+      assert.is(world.answered(new LockClient(three).resume(id)), id);
+      world.pass(one.core.timings.sessionTimeoutMs);
+      assert.equal(holders(), [isOlder ? "me" : null, "me", "me"]);
+    }
   });
 
   test("a quarantined replica refuses reads and writes at once, and names the reason", () => {

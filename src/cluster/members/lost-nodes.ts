@@ -4,10 +4,12 @@
  * A group's leader ends the sessions of every node that has been silent for the session timeout. A new leader starts
  * the timeout afresh. A restarted node ends the sessions of its own earlier boots, whose connections no longer exist.
  * With placement, the node may have no replica of the group, so the leader also does that, using the node's reports.
+ * A node whose replica is quarantined counts as silent in that group. It has disconnected those clients, but cannot log it.
  *
  * The timeout is counted in ticks, so a node that resumes after a pause does not take all other nodes for failed.
  */
 import type { GroupId, NodeId } from "../../base/ids.ts";
+import { FEATURES } from "../../machine/feature-level.ts";
 import type { SessionView } from "../../machine/locks/lock-views.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import type { LockCleanups } from "../../router/lock-cleanups.ts";
@@ -20,6 +22,8 @@ export class LostNodes {
   readonly #heardTick = new Map<NodeId, number>();
   /** For each group that this node leads, the tick at which its current term was first seen here. */
   readonly #leaderSinceTick = new Map<GroupId, number>();
+  /** The tick at which a quarantined replica was first seen to have sessions, by group, node and boot. */
+  readonly #quarantinedTick = new Map<string, number>();
 
   constructor(context: NodeContext, cleanups: LockCleanups) {
     this.#context = context;
@@ -56,7 +60,10 @@ export class LostNodes {
       if (endsMs !== 0) continue;
       if (node === self) {
         if (sessionBoot < boot) lost.set(self, boot - 1);
-      } else if (this.#isLost(group, node) || this.#hasRestarted(group, node, sessionBoot)) {
+      } else if (
+        this.#isLost(group, node, sessionBoot) ||
+        this.#hasRestarted(group, node, sessionBoot)
+      ) {
         lost.set(node, Math.max(sessionBoot, lost.get(node) ?? 0));
       }
     }
@@ -69,12 +76,27 @@ export class LostNodes {
     );
   }
 
-  #isLost(group: GroupId, node: NodeId): boolean {
+  #isLost(group: GroupId, node: NodeId, boot: number): boolean {
     const leaderSince = this.#leaderSinceTick.get(group);
     if (leaderSince === undefined) return false;
     const { tick, timings } = this.#context;
-    const silentSince = Math.max(leaderSince, this.#heardTick.get(node) ?? -Infinity);
+    const heardTick = Math.min(
+      this.#heardTick.get(node) ?? -Infinity,
+      this.#quarantinedSince(group, node, boot),
+    );
+    const silentSince = Math.max(leaderSince, heardTick);
     return (tick - silentSince) * timings.tickMs >= timings.sessionTimeoutMs;
+  }
+
+  /** Returns a tick, or Infinity. Each boot has its own, because a restart with `--replica-mismatch warn` ends a quarantine. */
+  #quarantinedSince(group: GroupId, node: NodeId, boot: number): number {
+    const { tick, reports, outbound } = this.#context;
+    if (!reports.isQuarantined(node, group)) return Infinity;
+    if (outbound.releaseLevelOf(node) < FEATURES.quarantinedSessions) return Infinity;
+    const name = `${group} ${node} ${boot}`;
+    const since = this.#quarantinedTick.get(name) ?? tick;
+    this.#quarantinedTick.set(name, since);
+    return since;
   }
 
   #endSessions(group: GroupId, node: NodeId, boot: number): void {
