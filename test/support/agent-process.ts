@@ -11,14 +11,23 @@ export interface AgentOptions {
   readonly args?: readonly string[];
   /** @default a free one */
   readonly port?: number;
+  /** The build to run. @default this checkout */
+  readonly root?: URL;
 }
 
 export class AgentProcess extends ManagedProcess {
   readonly port: number;
 
-  constructor({ nodes, args = [] }: AgentOptions, port: number) {
+  constructor({ nodes, args = [], root }: AgentOptions, port: number) {
     const list = nodes.map((node) => (typeof node === "number" ? `127.0.0.1:${node}` : node));
-    super(paxlockCommand(["agent", "--port", String(port), "--address", list.join(), ...args]));
+    super(
+      paxlockCommand(
+        ["agent", "--port", String(port), "--address", list.join(), ...args],
+        {},
+        undefined,
+        root,
+      ),
+    );
     this.port = port;
   }
 

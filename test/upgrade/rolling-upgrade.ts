@@ -15,6 +15,7 @@ import { answers, FeatureLoad } from "./feature-load.ts";
 import { handOver } from "./hand-over.ts";
 import type { ReleasedCommit } from "./released-build.ts";
 import { releasedBuild, unavailable } from "./released-build.ts";
+import { withRunningTenants } from "./running-tenants.ts";
 
 const CHECKOUT = new URL("../../", import.meta.url);
 const NODES = [1, 2, 3];
@@ -97,43 +98,52 @@ async function upgradeFrom(release: ReleasedCommit): Promise<void> {
       const load = new FeatureLoad(portsOf(cluster, 1));
       try {
         await load.run("before", release.featureLevel);
-        const expected = await answers(portsOf(cluster, 1), load.queries);
-        let token = await passLockAround(cluster, 0n);
+        let expected: unknown;
+        const upgrade = async (whileMixed?: () => Promise<void>): Promise<void> => {
+          expected = await answers(portsOf(cluster, 1), load.queries);
+          let token = await passLockAround(cluster, 0n);
 
-        for (const id of NODES) {
-          await cluster.node(id).restart(CHECKOUT);
-          await cluster.untilWell();
-          if (id === 1) {
-            // Node 3 is an old node. The status must be complete through it, too.
-            assert.match(
-              await status(cluster, 3),
-              `~ mixed cluster: ${NEW[0]} (feature level ${NEW[1]}) on node 1; ${OLD[0]} (feature level ${OLD[1]}) on nodes 2, 3.`,
+          for (const id of NODES) {
+            await cluster.node(id).restart(CHECKOUT);
+            await cluster.untilWell();
+            if (id === 1) {
+              await whileMixed?.();
+              // Node 3 is an old node. The status must be complete through it, too.
+              assert.match(
+                await status(cluster, 3),
+                `~ mixed cluster: ${NEW[0]} (feature level ${NEW[1]}) on node 1; ${OLD[0]} (feature level ${OLD[1]}) on nodes 2, 3.`,
+              );
+              await status(cluster, 3, "--before-stop");
+              // The new node leads one group and forwards to an old leader in the others.
+              await handOver(cluster, [1, 2, 3]);
+              await useInternalOperations(cluster, "mixed");
+            }
+            token = await passLockAround(cluster, token);
+            for (const asked of NODES) {
+              assert.equal(await answers(portsOf(cluster, asked), load.queries), expected);
+            }
+            if (id === 2) {
+              const view = JSON.parse(await status(cluster, 1, "--json")) as ClusterView;
+              assert.equal([releasesOf(view), view.mixed], [[NEW, NEW, OLD], true]);
+            }
+            if (id === 3) break;
+            const levels = (await cluster.status(id))?.groups.map(
+              ({ featureLevel }) => featureLevel,
             );
-            await status(cluster, 3, "--before-stop");
-            // The new node leads one group and forwards to an old leader in the others.
-            await handOver(cluster, [1, 2, 3]);
-            await useInternalOperations(cluster, "mixed");
+            assert.equal(levels, [OLD[1], OLD[1], OLD[1]]);
           }
-          token = await passLockAround(cluster, token);
-          for (const asked of NODES) {
-            assert.equal(await answers(portsOf(cluster, asked), load.queries), expected);
-          }
-          if (id === 2) {
-            const view = JSON.parse(await status(cluster, 1, "--json")) as ClusterView;
-            assert.equal([releasesOf(view), view.mixed], [[NEW, NEW, OLD], true]);
-          }
-          if (id === 3) break;
-          const levels = (await cluster.status(id))?.groups.map(({ featureLevel }) => featureLevel);
-          assert.equal(levels, [OLD[1], OLD[1], OLD[1]]);
-        }
 
-        const view = await cluster.until("the level rises", ({ featureLevel }) =>
-          featureLevel === FEATURE_LEVEL ? null : `it is ${featureLevel}`,
-        );
-        assert.equal([releasesOf(view), view.mixed], [[NEW, NEW, NEW], false]);
-        await passLockAround(cluster, token);
-        await useInternalOperations(cluster, "after");
-        assert.equal(await answers(portsOf(cluster, 2), load.queries), expected);
+          const view = await cluster.until("the level rises", ({ featureLevel }) =>
+            featureLevel === FEATURE_LEVEL ? null : `it is ${featureLevel}`,
+          );
+          assert.equal([releasesOf(view), view.mixed], [[NEW, NEW, NEW], false]);
+          await passLockAround(cluster, token);
+          await useInternalOperations(cluster, "after");
+          assert.equal(await answers(portsOf(cluster, 2), load.queries), expected);
+        };
+        await (release.version === "0.12.0"
+          ? withRunningTenants(cluster, root, upgrade)
+          : upgrade());
 
         const downgrade = await cluster
           .node(1)
