@@ -1856,6 +1856,13 @@ export const MUTANTS: readonly Mutant[] = [
     flags: ["--agents=turnover", "--reads=quorum"],
   },
   {
+    title: "a moved stream forgets its refused SELECT",
+    file: "server/streams/stream-state.ts",
+    find: "if (session.isSelectRefused) versions.push(SELECT_REFUSED);",
+    replace: "",
+    flags: ["--agents=rolling", "--reads=quorum"],
+  },
+  {
     title: "an agent never becomes more patient",
     file: "agent/judge.ts",
     find: "Math.min(2 * this.#factor, PATIENCE_FACTOR_MAX)",

@@ -25,6 +25,8 @@ export interface Workload {
   readonly isPinned?: boolean;
   /** How long its commands may block. */
   readonly blocksMs?: number;
+  /** The texts of the errors that it provokes. */
+  readonly expectedErrors?: readonly string[];
   round(): Steps;
   /** Runs after all applications have finished their rounds. Returns false if it must be repeated. */
   audit?(): Steps<boolean>;
@@ -183,6 +185,7 @@ export class Application implements ConnectionOwner {
   #noteError(result: Result, [command, ...later]: readonly Command[]): void {
     const verb = command?.[0];
     if (result === undefined || !isErrorReply(result)) return;
+    if (this.#workload.expectedErrors?.includes(result.text) === true) return;
     this.world.tally.add("agent errors");
     // A pipeline gets these errors instead of being reordered by a resend, an election or a slot move.
     const isLateRead = verb === "GET" && [OVERTAKEN.text, READ_LOST.text].includes(result.text);

@@ -1,4 +1,5 @@
 /** What the simulated applications do. Each workload passes its replies to the checkers of `ledger.ts`. */
+import { DB_OUT_OF_RANGE, SELECT_WAS_REFUSED } from "../../../src/commands/error-replies.ts";
 import { Violation } from "../checkers/checker.ts";
 import { CALL } from "../script-engine.ts";
 import type { Application, Steps, Workload } from "./application.ts";
@@ -259,9 +260,23 @@ function consuming(app: Application): Workload {
   };
 }
 
+/** Ignores a refused SELECT. Once its connection is restricted, no move may lift that. */
+function misdirected(app: Application): Workload {
+  return {
+    expectedErrors: [DB_OUT_OF_RANGE.text, SELECT_WAS_REFUSED.text],
+    *round() {
+      yield [["SELECT", "99"]];
+      const isRestricted = JSON.stringify(yield [["GET", "a"]]).includes(SELECT_WAS_REFUSED.text);
+      yield app.random.between(100, 2_500);
+      const [result] = yield [["GET", "a"]];
+      expect(!isRestricted || isFailure(result), app, "GET after a refused SELECT", result);
+    },
+  };
+}
+
 /** The applications of one team use the same database. */
 export const TEAMS: readonly (readonly ((app: Application) => Workload)[])[] = [
-  [counting, counting],
+  [counting, counting, misdirected],
   [counting, flooding],
   [locking, locking, locking],
   [queueing, queueing],
