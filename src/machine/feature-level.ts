@@ -252,7 +252,7 @@ export const FEATURES = {
   resetKeepsTenant: 16,
   /** A new tenant's record says that its connections cannot use keys after a refused SELECT. */
   strictSelect: 16,
-  /** The Cluster port reassigns only the hash slots of absent nodes. */
+  /** The Cluster port reassigns only the hash slots of absent nodes. Like `stableMaster`, this depends on the releases. */
   stableSlotTable: 16,
   /** A quarantined node disconnects the clients with bound locks. This depends on its release, and not on the level in use. */
   quarantinedSessions: 16,

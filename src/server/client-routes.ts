@@ -1,7 +1,7 @@
 /** Tells clients which nodes host a hash slot. Routes only save a hop, because any node can serve any key. */
 import type { SlotRange } from "../base/hash-slot.ts";
 import { HASH_SLOTS } from "../base/hash-slot.ts";
-import type { HashSlot, Millis } from "../base/ids.ts";
+import type { HashSlot, Millis, NodeId } from "../base/ids.ts";
 import { namespaceOf } from "../base/key-slots.ts";
 import { preferredLeader } from "../cluster/leaders/leadership-policy.ts";
 import type { ClientNode } from "../commands/plan.ts";
@@ -104,8 +104,10 @@ export class ClientRoutes implements ClientRoutesPort {
 
   #divide(groups: readonly GroupRoute[]): readonly AdvertisedRange[] {
     const ready = this.#nodes.map(({ node }) => node);
-    if (this.#context.group(0).summary.level < FEATURES.stableSlotTable)
-      return slotTable(groups, ready);
+    const { self, outbound } = this.#context;
+    const isOlder = (id: NodeId): boolean =>
+      id !== self && outbound.releaseLevelOf(id) < FEATURES.stableSlotTable;
+    if (ready.some(isOlder)) return slotTable(groups, ready);
     const members = this.#context.members.map(({ id }) => id).sort((a, b) => a - b);
     const table = withoutAbsent(slotTable(groups, members), ready);
     return table.length > 0 ? table : slotTable(groups, ready);

@@ -9,7 +9,6 @@ import type { MapReply, Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";
 import type { Session } from "../../src/commands/session.ts";
 import { planCommand } from "../../src/commands/table.ts";
-import { NO_OP } from "../../src/group/no-op.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
 import { ClientRoutes } from "../../src/server/client-routes.ts";
 import type { GroupRoute } from "../../src/server/slot-table.ts";
@@ -50,20 +49,13 @@ function tableWith(world: ClusterWorld, ready: readonly NodeId[]) {
   return routes.table(0).map(({ first, last, node }) => ({ first, last, node: node.node }));
 }
 
-/** Returns a cluster that has reached its feature level. */
-function written(world: ClusterWorld): ClusterWorld {
-  world.answered(world.leader(0).write(0, NO_OP));
-  world.pass(1_000);
-  return world;
-}
-
 suite("server/client-routes", (test) => {
   for (const [title, start] of [
     ["without placement", () => ClusterWorld.ready({ nodes: 5, groups: 1 })],
     ["with placement", placedWorld],
   ] as const) {
     test(`${title}, Redisson can follow any change of the ready nodes`, () => {
-      const world = written(start());
+      const world = start();
       const ids = world.nodes.map(({ id }) => id);
       const states = Array.from({ length: 2 ** ids.length - 1 }, (_, index) => {
         const ready = ids.filter((id) => ((index + 1) >> (id - 1)) & 1);
@@ -90,9 +82,9 @@ suite("server/client-routes", (test) => {
     });
   }
 
-  test("while a node of an older release is a member, the ready nodes share all slots equally", () => {
+  test("while a node of an older release is ready, the ready nodes share all slots equally", () => {
     const featureLevels = { 3: FEATURES.stableSlotTable - 1 };
-    assert.equal(tableWith(written(ClusterWorld.ready({ groups: 1, featureLevels })), [1, 3]), [
+    assert.equal(tableWith(ClusterWorld.ready({ groups: 1, featureLevels }), [1, 3]), [
       { first: 0, last: 8191, node: 1 },
       { first: 8192, last: 16_383, node: 3 },
     ]);
