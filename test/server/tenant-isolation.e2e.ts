@@ -161,6 +161,9 @@ suite(
                 if (!(reply instanceof RespError) && text !== '"QUEUED"') done += 1;
               }
             }
+            // After a refused SELECT, the other commands would be rejected without being tested.
+            if (spec.name === "select" && (await client.call("DBSIZE")) instanceof RespError)
+              await client.call("SELECT", 0);
             if (client !== tenant) client.close();
           }
         }
