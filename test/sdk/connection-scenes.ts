@@ -19,6 +19,12 @@ import {
 /** Longer than the 2 seconds after which a client starts another attempt. */
 const SLOW_MS = 3_000;
 
+/**
+ * A client counts a lease from when it sent the request, so two slow renewals in a row must fit in it. With 10 seconds,
+ * 2 more seconds of delay on a busy machine make a correct client report a loss while the server still has its lock.
+ */
+const SLOW_LEASE_MS = 20_000;
+
 /** Gives up before a long lease expires or a waiter repeats its request anyway, which would hide a fault. */
 const until = untilWith({ limitMs: 30_000, everyMs: 50 });
 
@@ -50,9 +56,9 @@ function droppedWaiter(resetsNode: boolean): Play {
 function slowHolder(step: "writeDelayMs" | "connectDelayMs", waitMs: number): Play {
   return async ({ driver, key, observer }, relay) => {
     relay[step] = SLOW_MS;
-    const holder = driver.client(LEASE_MS.manual, [relay.url])(key, waitMs);
+    const holder = driver.client(SLOW_LEASE_MS, [relay.url])(key, waitMs);
     const token = await holder.token();
-    await sleep(LEASE_MS.manual);
+    await sleep(SLOW_LEASE_MS);
 
     assert.ok(await observer.check(key, token), key);
     await takeTurns([holder]);

@@ -28,6 +28,7 @@ func outcome(err error, success string) string {
 	case err == nil:
 		return success
 	case errors.Is(err, paxlock.ErrLost):
+		fmt.Fprintln(os.Stderr, err)
 		return "lost"
 	case errors.Is(err, paxlock.ErrNotAcquired):
 		return "not-acquired"
