@@ -1,6 +1,7 @@
 /** Compiles the Go and Java programs that CI does not run, so that a rename cannot break them unnoticed. */
 import { cpSync, mkdtempSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
+import { buildJar } from "../../test/sdk/packages.ts";
 import { javaProgram, output } from "../../test/sdk/projects.ts";
 import { both, goClusterRecipe, otherRecipes } from "../../test/without-agent/programs.ts";
 import { withTemporaryDirectory } from "../../test/support/temporary-directory.ts";
@@ -11,6 +12,9 @@ const JAVA_PROGRAMS = [
   "test/libraries/java/Fencing.java",
   "bench/fairness/JedisWorkers.java",
 ];
+
+// Two test files need the jar, and two Maven processes must not fill the local repository at once.
+await buildJar();
 
 await withTemporaryDirectory(async (scratch) => {
   await both(otherRecipes, goClusterRecipe)(scratch, {

@@ -1,4 +1,4 @@
-/** Runs the connection and deployment scenes of the conformance test with every client. `conformance.e2e.ts` runs those of Node.js. */
+/** Runs the connection and deployment scenes of the conformance test with every client. */
 // runner: release
 // runner: timed-light (checks when leases are renewed and lost)
 // runner: online

@@ -1,5 +1,4 @@
-/** Checks the rules of `docs/writing-a-client.md` for the clients in `src/sdk`, the TypeScript client and the CLI. */
-// runner: release
+/** Checks the rules of `docs/writing-a-client.md` for the clients in `src/sdk` and the TypeScript client. */
 // runner: timed-light (checks when leases are renewed and lost)
 // runner: online
 import { setTimeout as sleep } from "node:timers/promises";
@@ -12,7 +11,6 @@ import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
 import { until } from "../support/until.ts";
 import { connectionScenes } from "./connection-scenes.ts";
-import { deploymentScenes } from "./deployment-scenes.ts";
 import type { Job } from "./driver.ts";
 import { output, TOOLCHAINS } from "./projects.ts";
 import { withRelay } from "./relay.ts";
@@ -327,8 +325,7 @@ with paxlock.Paxlock([sys.argv[1]], ttl=60).lock("k"):
       },
     );
 
-    connectionScenes(test, "node");
-    deploymentScenes(test, "node");
+    connectionScenes(test, "libraries");
   },
-  { timeoutMs: 600_000, needs: [...TOOLCHAINS, "openssl", "redis-cli", "setpriv"] },
+  { timeoutMs: 600_000, needs: TOOLCHAINS },
 );

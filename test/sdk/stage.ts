@@ -22,17 +22,16 @@ export const WAIT_MS = 120_000;
 
 export const urlOf = (port: number): string => `redis://127.0.0.1:${port}`;
 
-/** `node` is the TypeScript client and the CLI. `all` includes the oldest supported versions of redis-py and Jedis. */
-export type Clients = "libraries" | "node" | "all";
+/** `all` adds the CLI and the oldest supported versions of redis-py and Jedis. */
+export type Clients = "libraries" | "all";
 type Programs = Record<string, SpawnOptions>;
 
 const BUILDS: Record<Clients, () => Promise<Programs>> = {
   libraries: buildLibraries,
-  node: buildNodeClients,
   // Two Maven processes must not fill the local repository at once.
   all: async () => ({
     ...(await programsOf("libraries")),
-    ...(await programsOf("node")),
+    cli: await buildCli(),
     ...(await buildOldest()),
   }),
 };
@@ -85,10 +84,10 @@ async function buildLibraries(): Promise<Programs> {
   return { python, asyncio: { ...python, args: ["async-driver.py"] }, go, java, typescript };
 }
 
-async function buildNodeClients(): Promise<Programs> {
+async function buildCli(): Promise<SpawnOptions> {
   const paxlock = paxlockCommand([]);
   const args = [await compile("test/sdk/cli/driver.ts"), ...paxlock.args];
-  return { typescript: await buildTypeScript(), cli: { ...paxlock, args } };
+  return { ...paxlock, args };
 }
 
 async function buildOldest(): Promise<Programs> {
