@@ -92,6 +92,14 @@ export interface StreamHistory {
   readonly tiedThrough: number;
   /** How long the stream has been waiting for its next reply. */
   readonly waitedMs: Millis;
+  /** How often the stream has been opened before. It orders the copies of a wait [S9]. */
+  readonly attempt: number;
+}
+
+/** Follows an `out` frame that ends a wait, and replaces the stamps of the input behind that wait [S10]. */
+export interface RestampFrame extends OnStream {
+  readonly kind: "restamp";
+  readonly stamp: WallMillis;
 }
 
 /**
@@ -130,6 +138,7 @@ export type AgentFrame =
   | RevisionFrame
   | OpenFrame
   | DataFrame
+  | RestampFrame
   | TieFrame
   | CreditFrame
   /** The application has closed its side. */
@@ -152,6 +161,8 @@ export interface OutFrame extends OnStream {
   readonly isResumable: boolean;
   /** True if the connection receives messages, and so needs a node even while it sends nothing. */
   readonly isListening: boolean;
+  /** Present if the last answered command is a wait, behind which no node has started anything. Since revision 2. */
+  readonly endsWait?: true;
   /** The connection's settings at `restart`, or null if they are unchanged. Only nodes interpret it. */
   readonly state: Uint8Array | null;
   /** The position in the logs through which messages are delivered, or null if it is unchanged. */
@@ -245,9 +256,10 @@ const CODES = {
   tie: 14,
   follow: 11,
   nodes: 12,
+  restamp: 17,
 };
 
-const OUT_FLAGS = { isResumable: 1, isListening: 2, hasState: 4, hasCursor: 8 };
+const OUT_FLAGS = { isResumable: 1, isListening: 2, hasState: 4, hasCursor: 8, endsWait: 16 };
 
 export const HEADER_BYTES = 4;
 
@@ -279,6 +291,9 @@ export function writeFrame(writer: ByteWriter, frame: AgentFrame | NodeFrame): v
     case "revision":
       writer.varint(0);
       writer.varint(frame.latest);
+      break;
+    case "restamp":
+      writer.varint(frame.stamp);
       break;
     case "tie":
       writer.varint(frame.offset);
@@ -321,6 +336,7 @@ function writeOut(writer: ByteWriter, frame: OutFrame): void {
   writer.u8(
     (frame.isResumable ? OUT_FLAGS.isResumable : 0) |
       (frame.isListening ? OUT_FLAGS.isListening : 0) |
+      (frame.endsWait === true ? OUT_FLAGS.endsWait : 0) |
       (state === null ? 0 : OUT_FLAGS.hasState) |
       (cursor === null ? 0 : OUT_FLAGS.hasCursor),
   );
@@ -345,6 +361,7 @@ function writeOpen(writer: ByteWriter, frame: OpenFrame): void {
   if (frame.history === undefined) return;
   writer.varint(frame.history.tiedThrough);
   writer.varint(frame.history.waitedMs);
+  writer.varint(frame.history.attempt);
 }
 
 function writeStatus(writer: ByteWriter, frame: StatusFrame): void {
@@ -394,6 +411,8 @@ function readAgentFrame(reader: ByteReader): AgentFrame | null {
       if (reader.remaining === 0 || reader.remaining > DATA_BYTES_MAX) return null;
       return { kind: "data", handle, stamp, answered, bytes: reader.bytes(reader.remaining) };
     }
+    case CODES.restamp:
+      return { kind: "restamp", handle, stamp: reader.varint() };
     case CODES.open:
       return readOpen(reader, handle);
     case CODES.tie:
@@ -429,7 +448,11 @@ function readOpen(reader: ByteReader, handle: number): OpenFrame | null {
     answered: reader.varint(),
     resentThrough: reader.varint(),
     ...(reader.remaining > 0 && {
-      history: { tiedThrough: reader.varint(), waitedMs: reader.varint() },
+      history: {
+        tiedThrough: reader.varint(),
+        waitedMs: reader.varint(),
+        attempt: reader.varint(),
+      },
     }),
   };
   const { id, port, state, restart, answered, resentThrough } = frame;
@@ -470,8 +493,8 @@ function readOut(reader: ByteReader, handle: number): OutFrame | null {
   const answered = reader.varint();
   const restart = answered - reader.varint();
   const flags = reader.u8();
-  if (restart < 0 || flags >= 2 * OUT_FLAGS.hasCursor) return null;
-  return {
+  if (restart < 0 || flags >= 2 * OUT_FLAGS.endsWait) return null;
+  const frame: OutFrame = {
     kind: "out",
     handle,
     answered,
@@ -482,6 +505,7 @@ function readOut(reader: ByteReader, handle: number): OutFrame | null {
     cursor: (flags & OUT_FLAGS.hasCursor) === 0 ? null : readSized(reader),
     bytes: reader.bytes(reader.remaining),
   };
+  return (flags & OUT_FLAGS.endsWait) === 0 ? frame : { ...frame, endsWait: true };
 }
 
 function readStatus(reader: ByteReader): StatusFrame | null {

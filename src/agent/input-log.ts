@@ -7,7 +7,7 @@ export interface Chunk {
   bytes: Uint8Array;
   /** The offset after its last byte. */
   readonly end: number;
-  /** Null until the chunk is first sent. It never changes afterwards, so all copies of a command have one stamp. */
+  /** Null until the chunk is first sent. All copies of a command that can run have the same stamp. */
   stamp: WallMillis | null;
   next: Chunk | null;
 }
@@ -67,6 +67,15 @@ export class InputLog {
     first.bytes = first.bytes.subarray(offset - this.start);
     this.#count(this.start - offset);
     this.start = offset;
+  }
+
+  /** Gives the input that has been sent on the current link a new stamp. None of its commands may have started. */
+  restamp(stamp: WallMillis): void {
+    let isSent = true;
+    for (let chunk = this.#first; chunk !== null; chunk = chunk.next) {
+      isSent &&= chunk !== this.unsent;
+      chunk.stamp = isSent ? stamp : null;
+    }
   }
 
   /** Removes and returns all input. */

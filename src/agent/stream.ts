@@ -58,6 +58,7 @@ export class Stream implements PipeEvents, LinkedStream {
   #earlierTiedThrough = 0;
   /** False if the node starts such commands without asking. */
   #hasTies = true;
+  #attempt = 0;
   #window = 0;
   #isPaused = false;
   #hasInputEnded = false;
@@ -155,6 +156,8 @@ export class Stream implements PipeEvents, LinkedStream {
     this.#input.rewind(this.#restart);
     this.#hasTies = link.revision >= REVISIONS.v0_13;
     const waitedMs = Math.floor(this.#owner.ports.clock.monotonicMs() - this.progressAtMs);
+    const attempt = this.#attempt;
+    this.#attempt += 1;
     link.send({
       kind: "open",
       handle: this.#handle,
@@ -166,7 +169,9 @@ export class Stream implements PipeEvents, LinkedStream {
       restart: this.#restart,
       answered: this.#answered,
       resentThrough: this.#resentThrough,
-      ...(this.#hasTies && { history: { tiedThrough: this.#earlierTiedThrough, waitedMs } }),
+      ...(this.#hasTies && {
+        history: { tiedThrough: this.#earlierTiedThrough, waitedMs, attempt },
+      }),
     });
     this.#send();
   }
@@ -205,6 +210,7 @@ export class Stream implements PipeEvents, LinkedStream {
     )
       return this.close("the node answered commands that it had not received");
     if (answered > this.#answered) this.progressAtMs = this.#link?.heardAtMs ?? 0;
+    const endsWait = frame.endsWait === true && answered > this.#answered;
     this.#answered = answered;
     this.#restart = restart;
     this.#isResumable = frame.isResumable;
@@ -213,6 +219,7 @@ export class Stream implements PipeEvents, LinkedStream {
     if (state !== null) this.#state = new Uint8Array(state);
     if (cursor !== null) this.#cursor = new Uint8Array(cursor);
     this.#input.dropThrough(restart);
+    if (endsWait) this.#restamp();
     if (bytes.length > 0) {
       this.#output.complete(bytes);
       this.#returnCredit();
@@ -248,6 +255,16 @@ export class Stream implements PipeEvents, LinkedStream {
     if (reason === "dismissed") this.#continueElsewhere(this.#answered);
     else if (reason === "dropped") this.#continueElsewhere(this.#sent);
     else this.close(reason === "refused" ? error : null);
+  }
+
+  /** [S10] The input behind a wait has not run on any node, so it counts as new. */
+  #restamp(): void {
+    const link = this.#link;
+    if (link === null) return;
+    const stamp = link.stamp(this.#owner.ports.clock.monotonicMs());
+    this.#resentThrough = Math.min(this.#resentThrough, this.#answered);
+    this.#input.restamp(stamp);
+    if (this.#sent > this.#answered) link.send({ kind: "restamp", handle: this.#handle, stamp });
   }
 
   /** The commands up to `ranThrough` may have run on the link that the stream has left. */

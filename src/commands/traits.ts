@@ -8,12 +8,24 @@
  *   answered, so that the state always belongs to the answered offset.
  * - `unrepeatable`: has no receipt, and changes no stored data. A resent one returns UNKNOWN.
  * - `tied`: has no receipt, and a late copy could undo later commands. If its node fails, it returns UNKNOWN.
- * - `blocking`: waits on its node, which undoes the wait when the connection leaves. That closes the connection.
- * - `pinning`: like `blocking`, but the connection depends on its node for good.
+ * - `pinning`: the connection depends on its node for good, and closes if that node fails.
+ * - `blocking`: may wait, and continues its wait on the next node.
+ * - `acquiring`: a lock request that does not wait. The next node claims its result.
+ * - `queueing`: a lock request that is also `blocking`.
  *
- * The last three start only after the agent has agreed to stay, see `server/streams/stream-ties.ts`.
+ * `tied` and `pinning` commands start only after the agent has agreed to stay, see `server/streams/stream-ties.ts`. The
+ * last three kinds are *named waits*. If the agent or the cluster is too old for them, a lock request is `pinning`, and
+ * any other wait depends on its node until it is answered.
  */
-export type MoveKind = "plain" | "setting" | "unrepeatable" | "tied" | "blocking" | "pinning";
+export type MoveKind =
+  | "plain"
+  | "setting"
+  | "unrepeatable"
+  | "tied"
+  | "pinning"
+  | "blocking"
+  | "acquiring"
+  | "queueing";
 
 /** A situation in which only the commands that list it under `allowed` may run. */
 export type Restriction =

@@ -78,11 +78,6 @@ export class Router {
     return this.#context.group(0).summary.level >= FEATURES.receipts;
   }
 
-  /** The same for lock requests and blocking pops that move with their stream. */
-  get supportsNamedWaits(): boolean {
-    return this.#context.group(0).summary.level >= FEATURES.namedWaits;
-  }
-
   /**
    * Routes and sends an operation. `group` is its current route, or {@link NO_GROUP}. Once slots have moved, an
    * operation without keys is routed by `sink.anchor` instead.

@@ -18,6 +18,7 @@ import { causeOf, isError } from "../base/reply.ts";
 import { isSubscriber } from "../commands/redis/pubsub.ts";
 import type { RequestDecoder } from "../resp/decoder.ts";
 import { replyBytes } from "../resp/reply-size.ts";
+import { WAIT_STOPPED } from "../group/error-replies.ts";
 import type { RequestTrace } from "../group/request-trace.ts";
 import type { Blocker, InputHost } from "./connection-input.ts";
 import { ConnectionInput, PAUSE } from "./connection-input.ts";
@@ -355,6 +356,10 @@ export class Connection implements ReplyOwner, Subscriber {
     if (pending.started !== null) finishStarted(pending, pending.reply);
     if (this.lifecycle.isClosed) return;
     const wasBlocked = pending === this.input.blocked;
+    if (wasBlocked && this.stream !== null && pending.reply === WAIT_STOPPED) {
+      pending.done = false;
+      return this.stream.waitStopped();
+    }
     if (wasBlocked) this.input.unblock();
     pending.reply = sendable(pending.reply);
     if (pending.silent && isError(pending.reply)) this.#host.counters.errorReplies += 1;

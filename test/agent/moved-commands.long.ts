@@ -26,7 +26,7 @@ function resend(
       ...OPEN,
       id,
       resentThrough: data.bytes.length,
-      history: { tiedThrough: 0, waitedMs: 0, ...history },
+      history: { tiedThrough: 0, waitedMs: 0, attempt: 1, ...history },
     },
     { ...data, stamp: data.stamp - ageMs },
   );

@@ -244,13 +244,12 @@ suite("streams", (test) => {
       assert.equal((await replies(client, 2)).map(codeOf), ["UNKNOWN", 1]);
     }));
 
-  test("a lock request is never resent, and nothing after it runs again", () =>
+  test("a lock request whose reply is lost counts once, as do the commands around it", () =>
     scene(async ({ client, direct, across }) => {
-      const acquire = ["LOCK.ACQUIRE", "lock", "owner", 10_000, "WAIT", 1_000];
-      await across([["INCR", "n"], acquire, ["INCR", "n"]], has(direct, "n", "2"));
-      assert.is(await client.reply(), 1);
-      await client.untilClosed();
-      assert.equal([client.pendingReplies, await direct.call("GET", "n")], [0, "2"]);
+      const acquire = ["LOCK.ACQUIRE", "lock", "owner", 600_000, "WAIT", 600_000, "REENTRANT"];
+      await across([["INCR", "n"], acquire, ["INCR", "n"]], has(direct, "lock", "owner"));
+      const [before, grant, after] = await replies(client, 3);
+      assert.equal([before, (grant as unknown[])[2], after], [1, 1, 2]);
     }));
 
   test("a connection can be resumed again after a blocking pop", () =>

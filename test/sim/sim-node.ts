@@ -86,6 +86,8 @@ export interface NodeFrontEnd {
 
 /** The parts of the simulation that a node uses. */
 export interface World {
+  /** One in this many initial members starts with the older release. @default 4 */
+  readonly olderOdds?: number;
   readonly events: EventQueue;
   readonly network: Network;
   readonly cluster: ClusterOptions;
@@ -157,7 +159,7 @@ export class SimNode {
     this.ppm = options.ppm;
     this.#wallMs = WALL_START_MS + this.#random.below(100_000);
     this.#clock = this.#newClock();
-    const initialLevel = this.#random.split("older release").chance(1, 4)
+    const initialLevel = this.#random.split("older release").chance(1, world.olderOdds ?? 4)
       ? OLDER_LEVEL
       : FEATURE_LEVEL;
     this.#featureLevel = world.cluster.founders.includes(this.id) ? initialLevel : NEWER_LEVEL;

@@ -20,6 +20,7 @@ import {
   tokenError,
   WAIT,
 } from "./lock-arguments.ts";
+import type { MoveKind } from "../traits.ts";
 import type { ArgumentSpec } from "../metadata.ts";
 import { oneOf, token } from "../spec.ts";
 
@@ -137,6 +138,15 @@ export function parseClaim(
     sequence,
     token: held,
   };
+}
+
+/** A bound lock and a ticket belong to the session on one node. */
+export function moveKindOfClaim(
+  claim: ErrorReply | (Pick<Acquisition, "bind" | "waitMs"> & { readonly async?: boolean }),
+): MoveKind {
+  if ("text" in claim) return "plain";
+  if (claim.bind || claim.async === true) return "pinning";
+  return claim.waitMs > 0 ? "queueing" : "acquiring";
 }
 
 function optionsOf({ tickets, inScript }: ClaimForm): OptionList<Word> {

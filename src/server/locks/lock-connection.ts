@@ -4,6 +4,7 @@ import type { Viewer } from "../../commands/access/visibility.ts";
 import type { LockSession } from "../../router/lock-session.ts";
 import type { RoutedSink } from "../../router/lane.ts";
 import type { Blocker } from "../connection-input.ts";
+import type { ConnectionStream } from "../streams/connection-stream.ts";
 import type { Frame } from "../subscriber.ts";
 
 export interface LockConnection {
@@ -17,6 +18,8 @@ export interface LockConnection {
     /** Null until the first lock request. */
     lockSession: LockSession | null;
   };
+  /** Set if the client is behind an agent. */
+  readonly stream?: Pick<ConnectionStream, "waitSession" | "waitedMs"> | null;
   /** Called once, when the client can no longer receive replies. */
   onGone: (() => void) | null;
   /** Replies to the command at once. */

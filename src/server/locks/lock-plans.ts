@@ -14,6 +14,7 @@ import { ticketId } from "../../machine/locks/tickets/ticket-id.ts";
 import { aboutTicket } from "../../router/lane.ts";
 import { isWait } from "../../router/lock-replies.ts";
 import type { LockSession } from "../../router/lock-session.ts";
+import type { WatchPlan } from "../../router/lock-watch.ts";
 import { LockWatch } from "../../router/lock-watch.ts";
 import { TicketWait } from "../../router/ticket-wait.ts";
 import type { NodeCore } from "../../core/node-core.ts";
@@ -46,11 +47,7 @@ export class LockPlans {
         this.#ask(plan, args, connection);
         return;
       case "lock-watch":
-        if (!this.#core.locks.blocked.acceptsPoll(plan.operation.db)) {
-          connection.reply(errors.TOO_MANY_WATCHERS, args);
-          return;
-        }
-        connection.blockedBy(new LockWatch(this.#core.locks, plan, connection.block(undefined)));
+        this.#watch(plan, args, connection);
         return;
       case "lock-ticket":
         this.#ticket(plan, args, connection);
@@ -95,7 +92,7 @@ export class LockPlans {
         : routes.groupOfOperation(
             operation.kind === "element" ? elementOperation(operation, null) : operation,
           );
-    const session = this.#sessionOf(connection);
+    const session = connection.stream?.waitSession() ?? this.#sessionOf(connection);
     this.#log?.noteRequest(connection.session, operation);
     if (!isWait(operation)) {
       locks.requests.ask(session, { group, operation }, connection.defer(args, finish, true));
@@ -106,6 +103,16 @@ export class LockPlans {
     );
     const request = locks.requests.ask(session, { group, operation }, sink);
     if (request !== null) connection.blockedBy(request);
+  }
+
+  #watch(plan: WatchPlan, args: readonly string[], connection: LockConnection): void {
+    const { locks } = this.#core;
+    if (!locks.blocked.acceptsPoll(plan.operation.db)) {
+      connection.reply(errors.TOO_MANY_WATCHERS, args);
+      return;
+    }
+    const waitMs = Math.max(0, plan.waitMs - (connection.stream?.waitedMs() ?? 0));
+    connection.blockedBy(new LockWatch(locks, { ...plan, waitMs }, connection.block(undefined)));
   }
 
   #ticket(

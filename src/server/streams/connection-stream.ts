@@ -1,7 +1,9 @@
 /** What a `Connection` tells its stream, if it comes through an agent. */
 import type { CommandName } from "../../base/command-name.ts";
+import type { Millis } from "../../base/ids.ts";
 import type { Reply } from "../../base/reply.ts";
 import type { Command } from "../../commands/table.ts";
+import type { LockSession } from "../../router/lock-session.ts";
 import type { Message } from "../subscriber.ts";
 
 export interface StreamCommand {
@@ -27,6 +29,12 @@ export interface ConnectionStream {
   immediate(reply: Reply): Reply;
   /** Called when the complete reply to a command has been added to the output, before that is flushed. */
   answered(command: StreamCommand, reply: Reply): void;
+  /** Returns the session of the current command if that is a named wait, and otherwise null. */
+  waitSession(): LockSession | null;
+  /** Returns how long the current command has waited on other nodes. */
+  waitedMs(): Millis;
+  /** Called instead of replying to the blocked command, when this node stops. */
+  waitStopped(): void;
   /** Returns false if the message must not be sent. */
   accepts(message: Message): boolean;
   /** Called before the node closes the connection so that its client continues elsewhere. */

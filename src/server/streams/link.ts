@@ -186,6 +186,7 @@ export class Link implements StreamCarrier {
     if (frame.kind === "data") return stream.input(frame);
     if (frame.kind === "credit") return stream.socket.credited(frame.bytes);
     if (frame.kind === "tie") return stream.ties.confirmed(frame.offset);
+    if (frame.kind === "restamp") return stream.restamp(frame.stamp);
     if (frame.kind === "end") return stream.socket.receiveEnd();
     stream.abandon();
     return true;

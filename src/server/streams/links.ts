@@ -12,6 +12,7 @@ import { isWord } from "../../commands/arguments.ts";
 import type { NodeCore } from "../../core/node-core.ts";
 import type { Connection } from "../connection.ts";
 import * as errors from "../error-replies.ts";
+import { LockPushes } from "../locks/lock-pushes.ts";
 import type { PubSub } from "../pubsub.ts";
 import type { Counters } from "../statistics.ts";
 import { Heartbeats } from "./heartbeats.ts";
@@ -168,6 +169,7 @@ export class Links {
       messages,
       nodeList: new NodeList(this.#core),
       pubsub: server.pubsub,
+      lockPushes: new LockPushes(this.#core.events),
       nowMs: () => clock.monotonicMs(),
       stampMs: () => this.#core.stamps.nowMs(),
       requestTimeoutMs: this.#core.timings.requestTimeoutMs,

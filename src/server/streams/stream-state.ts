@@ -17,7 +17,7 @@ type Arguments = readonly string[];
 
 export interface StreamState {
   readonly commands: readonly Arguments[];
-  /** The versions of the keys of the WATCH command, in its order, and then {@link SELECT_REFUSED} if it applies. */
+  /** The versions of the keys of the WATCH command, in its order, and then the markers below that apply. */
   readonly versions: readonly string[];
 }
 
@@ -29,6 +29,9 @@ const RESTORING_COMMANDS = new Set([
 /** A refused SELECT cannot be among the commands, because an error ends the stream. Nodes before 0.13.0 ignore this. */
 const SELECT_REFUSED = "select-refused";
 
+/** The connection receives the pushes about the locks of its named waits. */
+export const LOCK_PUSHES = "lock-pushes";
+
 const COMMANDS_MAX = 16;
 
 /** The channels of keyspace notifications, lock events and invalidations begin with this. They cannot be replayed. */
@@ -37,6 +40,7 @@ const SERVER_CHANNEL_PREFIX = "__";
 export interface StateSources {
   readonly session: Session;
   readonly featureLevel: number;
+  readonly hasLockPushes: boolean;
   /** The connection's own login. Null if it uses the agent's. */
   readonly login: Login | null;
   readonly subscriptions: Readonly<Record<SubscriptionKind, Iterable<string>>> | undefined;
@@ -87,6 +91,7 @@ export function restoreVersions(session: Session, { commands, versions }: Stream
 function stateOf({
   session,
   featureLevel,
+  hasLockPushes,
   login,
   subscriptions,
 }: StateSources): StreamState | null {
@@ -132,6 +137,7 @@ function stateOf({
     if (args.length > 1) commands.push(args);
   }
   const versions = watched.map(({ version }) => version);
+  if (hasLockPushes) versions.push(LOCK_PUSHES);
   if (session.isSelectRefused) versions.push(SELECT_REFUSED);
   return { commands, versions };
 }

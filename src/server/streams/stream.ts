@@ -2,7 +2,7 @@
  * One application connection that arrives through an agent. It is an ordinary `Connection` on a virtual socket. This
  * class names its commands, and tells the agent how to resume it. `agent/README.md` has the invariants.
  */
-import type { CloseReason, DataFrame, Login, OpenFrame } from "../../agent/frames.ts";
+import type { CloseReason, DataFrame, Login, OpenFrame, OutFrame } from "../../agent/frames.ts";
 import { present } from "../../base/assert.ts";
 import type { CommandName } from "../../base/command-name.ts";
 import type { Millis, WallMillis } from "../../base/ids.ts";
@@ -15,6 +15,7 @@ import type { MoveKind } from "../../commands/traits.ts";
 import { hasTrait } from "../../commands/traits.ts";
 import { resendUnknown } from "../../group/error-replies.ts";
 import { encodeReply } from "../../resp/encoder.ts";
+import type { LockSession } from "../../router/lock-session.ts";
 import type { Connection } from "../connection.ts";
 import * as errors from "../error-replies.ts";
 import type { PubSub } from "../pubsub.ts";
@@ -30,19 +31,20 @@ import type { OutboxLink } from "./stream-outbox.ts";
 import { StreamOutbox } from "./stream-outbox.ts";
 import { StreamSocket } from "./stream-socket.ts";
 import type { StreamState } from "./stream-state.ts";
-import { decodeState, encodeState, restoreVersions } from "./stream-state.ts";
+import { decodeState, encodeState, LOCK_PUSHES, restoreVersions } from "./stream-state.ts";
 import { StreamTies } from "./stream-ties.ts";
+import type { WaitsHost } from "./stream-waits.ts";
+import { StreamWaits } from "./stream-waits.ts";
 
 /** The `data` frames with different stamps that may wait for their commands to start. */
 const STAMPS_MAX = { loggedIn: 65_536, anonymous: 4_096 };
 
 const NOTHING = new Uint8Array(0);
 
-export interface StreamHost extends DeadlineHost {
+export interface StreamHost extends DeadlineHost, WaitsHost {
   readonly pubsub: PubSub;
   readonly messages: MessageLog;
   nowMs(): Millis;
-  featureLevel(): number;
   /** Runs a command as for any other connection. */
   run(args: readonly string[], connection: Connection): void;
 }
@@ -68,11 +70,12 @@ export class Stream implements ConnectionStream {
   readonly #host: StreamHost;
   readonly #carrier: StreamCarrier;
   readonly #outbox: StreamOutbox;
+  readonly #waits: StreamWaits;
   readonly #id: string;
   readonly #agentLogin: Login | null;
   #ownLogin: Login | null = null;
   /** The offsets at which the stream was opened, see `OpenFrame`. */
-  readonly #opened: Pick<OpenFrame, "restart" | "answered" | "resentThrough">;
+  #opened: Pick<OpenFrame, "restart" | "answered" | "resentThrough">;
   /** The offset of the connection's first input byte. The commands that restore the state precede `restart`. */
   #base = 0;
   #received: number;
@@ -81,6 +84,10 @@ export class Stream implements ConnectionStream {
   #stampsHead = 0;
   /** The agent has the replies up to here. */
   #delivered: number;
+  /** The receipts up to here are not released: their commands were resent, or may still be undone [S2]. */
+  #keptThrough: number;
+  /** The end of the command before the current one. */
+  #previous = 0;
   #answered: number;
   #restart: number;
   /** The commands up to here get no name, and the stream cannot be resumed until they are answered. */
@@ -88,6 +95,7 @@ export class Stream implements ConnectionStream {
   #isPinned = false;
   #isInTransaction: boolean;
   #isStateResumable = true;
+  #hasPushesInState = false;
   #unsentState: Uint8Array | null = null;
   #isResumableSent = true;
   /** Set until the commands of the state have run. */
@@ -95,6 +103,8 @@ export class Stream implements ConnectionStream {
   readonly #deadline: ResendDeadline | null;
   #messages: StreamMessages | null = null;
   #isDismissed = false;
+  /** True if the blocked command gets no reply from this node. */
+  #isWaitStopped = false;
   #isClosed = false;
 
   constructor(frame: OpenFrame, host: StreamHost, carrier: StreamCarrier) {
@@ -106,6 +116,8 @@ export class Stream implements ConnectionStream {
     this.ties = new StreamTies(frame, carrier, host);
     const waitedMs = resentThrough > answered ? frame.history?.waitedMs : undefined;
     this.#deadline = waitedMs === undefined ? null : new ResendDeadline(host, waitedMs);
+    this.#waits = new StreamWaits(frame, host);
+    this.#keptThrough = resentThrough;
     this.#id = frame.id;
     this.#agentLogin = frame.login;
     this.#opened = { restart, answered, resentThrough };
@@ -178,6 +190,7 @@ export class Stream implements ConnectionStream {
   abandon(): void {
     this.#isClosed = true;
     this.#deadline?.stop();
+    this.#waits.close({ mayContinue: true });
     this.#carrier.closed(this);
     this.#connection?.destroy();
   }
@@ -193,22 +206,45 @@ export class Stream implements ConnectionStream {
       this.#connection?.cutOff();
       return true;
     }
+    if (this.#delivered === this.#waits.barrier) this.#passWait();
     return this.socket.receive(bytes);
+  }
+
+  /** Returns false if the agent has broken the protocol. */
+  restamp(stamp: WallMillis): boolean {
+    if (this.#answered !== this.#waits.barrier) return false;
+    this.#delivered = this.#answered;
+    this.#stamps = [{ end: this.#received, stamp }];
+    this.#stampsHead = 0;
+    this.#passWait();
+    return true;
+  }
+
+  /** [S10] Starts the commands behind a wait, as new ones. */
+  #passWait(): void {
+    const resentThrough = Math.min(this.#opened.resentThrough, this.#answered);
+    this.#opened = { ...this.#opened, resentThrough };
+    this.#waits.barrier = null;
+    this.#connection?.release();
   }
 
   dispatch(args: readonly string[]): void {
     const connection = present(this.#connection, "only a started stream has input");
     const { session } = connection;
     const offset = this.#base + session.inputBytes - connection.input.unparsedBytes;
-    if (this.#restoring !== null && offset > this.#opened.restart)
+    if (this.#waits.barrier !== null || (this.#restoring !== null && offset > this.#opened.restart))
       return connection.holdBack(() => this.dispatch(args));
     const command = lookup(args);
     const kind = moveKindOf(command, args, session);
     const isReplayed = offset <= this.#opened.answered;
     const isResent = offset <= this.#opened.resentThrough;
     const stamp = this.#stampAt(offset);
+    const attempt =
+      isWait(kind) && !this.ties.mayHaveStarted(offset) ? this.#waits.attempt : undefined;
     const isNamed =
-      (kind === "plain" || kind === "setting") && !isReplayed && offset > this.#unnamedThrough;
+      (kind === "plain" || kind === "setting" || attempt !== undefined) &&
+      !isReplayed &&
+      offset > this.#unnamedThrough;
     const name: CommandName | null = isNamed
       ? {
           user: session.user,
@@ -216,13 +252,18 @@ export class Stream implements ConnectionStream {
           offset,
           stamp,
           isResent,
-          releaseAfter: this.#opened.resentThrough,
+          releaseAfter: this.#keptThrough,
           releaseThrough: this.#delivered,
         }
       : null;
+    const isNamedWait = name !== null && attempt !== undefined;
+    if (isNamedWait) Object.assign(name, { attempt });
+    // This must not depend on the reply, because another node may accept a command that this one rejects.
+    if (isNamedWait && kind !== "acquiring") this.#waits.barrier = offset;
+    this.#previous = this.current.offset;
     this.current = { stream: this, name, offset, isReplayed, command, kind };
     if (isResent && isNamed) this.#deadline?.start(connection, stamp);
-    if (kind === "plain") this.#host.run(args, connection);
+    if (kind === "plain" || isNamedWait) this.#host.run(args, connection);
     else if (kind === "setting") connection.inTurn(() => this.#host.run(args, connection));
     else if (kind !== "unrepeatable") this.#runTied(args, connection);
     else if (isResent) connection.reply(errors.NOT_RESENT, args);
@@ -232,14 +273,17 @@ export class Stream implements ConnectionStream {
   /** Runs the current command, which only one node may ever start [S8]. */
   #runTied(args: readonly string[], connection: Connection): void {
     const { kind, offset } = this.current;
-    if (this.ties.mayHaveStarted(offset)) {
+    // This node may lag behind one that has started the wait under its name.
+    const mayBeNamed =
+      isWait(kind) && offset <= this.#opened.resentThrough && offset > this.#unnamedThrough;
+    if (mayBeNamed || this.ties.mayHaveStarted(offset)) {
       // The previous node undoes a wait or a session, even if its reply were delivered from here.
       return kind === "tied" ? connection.reply(errors.NOT_RESENT, args) : connection.end();
     }
     const start = (): void => {
       if (kind !== "tied") {
         this.#unnamedThrough = Infinity;
-        this.#isPinned ||= kind === "pinning";
+        this.#isPinned ||= kind !== "blocking";
         this.#carrier.wantsFlush(this);
       }
       this.#host.run(args, connection);
@@ -277,14 +321,50 @@ export class Stream implements ConnectionStream {
     )
       connection.end();
     if (kind === "setting") this.#settingChanged(connection, isError(reply) ? null : command);
+    else if (answered.name?.attempt !== undefined) this.#waitAnswered(connection, kind, reply);
     // The commands behind a long wait have stamps that are too old for receipts.
     else if (kind === "blocking" && !this.#isPinned) this.#unnamedThrough = this.#received;
+    if (this.#isWaitStopped) this.#dropWaitInTurn();
     if (!this.#isInTransaction) this.#restart = offset;
     // Queued again, the command might be accepted, and EXEC would then run although the client has seen it fail.
     else if (isError(reply)) this.#isStateResumable = false;
     // A receipt does not say which keys its script or transaction has read, so this node may not track them.
     if (answered.name?.isResent === true && hasTrait(command?.spec ?? {}, "may-write"))
       invalidateAll(connection);
+  }
+
+  #waitAnswered(connection: Connection, kind: MoveKind, reply: Reply): void {
+    if (isError(reply)) this.#keptThrough = Math.max(this.#keptThrough, this.#answered);
+    if (kind !== "blocking" && this.#waits.hasPushes && !this.#hasPushesInState)
+      this.#settingChanged(connection, null);
+  }
+
+  waitSession(): LockSession | null {
+    const connection = this.#connection;
+    if (connection === null || this.current.name?.attempt === undefined) return null;
+    if (this.current.kind !== "blocking") this.#waits.updatePushes(connection);
+    return this.#waits.sessionOf(connection.session);
+  }
+
+  waitedMs(): Millis {
+    return this.current.name === null ? 0 : this.#waits.spentMs(this.current.name);
+  }
+
+  /** Libraries do not repeat a wait after an error. The agent resends a named one, and closes any other's connection. */
+  waitStopped(): void {
+    this.#isWaitStopped = true;
+    this.#dropWaitInTurn();
+  }
+
+  #dropWaitInTurn(): void {
+    this.#host.scheduler.defer(() => {
+      const connection = this.#connection;
+      if (connection?.session.blocked !== true || this.#answered < this.#previous) return;
+      this.dismissed();
+      connection.flush();
+      this.#close("dropped");
+      connection.destroy();
+    });
   }
 
   accepts({ origin }: Message): boolean {
@@ -298,6 +378,7 @@ export class Stream implements ConnectionStream {
     if (this.#isDismissed || this.#connection?.lifecycle.isEnding !== false) return;
     this.catchUp(this.#host.messages.published());
     this.#isDismissed = true;
+    if (this.#waits.barrier !== null) this.waitStopped();
   }
 
   /** Refreshes the cursor of a subscriber. Do not call it while an entry is being applied. */
@@ -333,8 +414,9 @@ export class Stream implements ConnectionStream {
     const isListening =
       this.#restoring !== null ||
       messages !== null ||
+      this.#waits.hasPushes ||
       (connection?.session.tracking ?? null) !== null;
-    this.#outbox.send({
+    const frame: OutFrame = {
       kind: "out",
       handle: this.handle,
       answered: this.#answered,
@@ -344,7 +426,10 @@ export class Stream implements ConnectionStream {
       state: this.#unsentState,
       cursor: messages?.takeCursor() ?? null,
       bytes,
-    });
+    };
+    this.#outbox.send(
+      this.#answered === this.#waits.barrier ? { ...frame, endsWait: true } : frame,
+    );
     this.#unsentState = null;
     this.#isResumableSent = isResumable;
   }
@@ -355,6 +440,7 @@ export class Stream implements ConnectionStream {
     if (reason === "dismissed") this.#send(NOTHING);
     this.#isClosed = true;
     this.#deadline?.stop();
+    this.#waits.close({ mayContinue: reason === "dropped" });
     this.#carrier.send({ kind: "close", handle: this.handle, reason, error });
     this.#carrier.closed(this);
   }
@@ -382,6 +468,7 @@ export class Stream implements ConnectionStream {
       this.#restoring = null;
       session.rated = "each";
       restoreVersions(session, restoring.state);
+      if (restoring.state.versions.includes(LOCK_PUSHES)) this.#waits.updatePushes(connection);
       if (isSubscriber(session))
         this.#messages = new StreamMessages(connection, this.#host, restoring.cursor);
       if (this.#messages?.replay() === false) return this.refuse(errors.MESSAGES_MISSED);
@@ -402,7 +489,10 @@ export class Stream implements ConnectionStream {
     const { pubsub, messages, scheduler } = this.#host;
     const subscriptions = pubsub.subscriptionsOf(connection);
     const featureLevel = this.#host.featureLevel();
+    if (this.#waits.hasPushes) this.#waits.updatePushes(connection);
+    this.#hasPushesInState = this.#waits.hasPushes;
     this.#unsentState = encodeState({
+      hasLockPushes: this.#hasPushesInState,
       session,
       featureLevel,
       login: this.#ownLogin,
@@ -427,6 +517,10 @@ export class Stream implements ConnectionStream {
     });
     this.#host.scheduler.defer(() => connection.release());
   }
+}
+
+function isWait(kind: MoveKind): boolean {
+  return kind === "blocking" || kind === "acquiring" || kind === "queueing";
 }
 
 function invalidateAll(connection: Connection): void {

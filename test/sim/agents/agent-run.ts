@@ -7,6 +7,7 @@ import { present } from "../../../src/base/assert.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import { DEFAULT_TIMINGS } from "../../../src/group/timings.ts";
+import { FEATURES } from "../../../src/machine/feature-level.ts";
 import { Violation } from "../checkers/checker.ts";
 import { SimCluster } from "../disaster/sim-cluster.ts";
 import { EventQueue } from "../event-queue.ts";
@@ -121,6 +122,12 @@ export class AgentRun implements AppWorld {
     this.#finish();
     this.tally.add("events", this.events.ran);
     return this.tally;
+  }
+
+  get hasNamedWaits(): boolean {
+    return this.#cluster.nodes.every(
+      ({ core }) => (core?.group(0).summary.level ?? 0) >= FEATURES.namedWaits,
+    );
   }
 
   describe(): readonly string[] {

@@ -40,6 +40,8 @@ export interface AppWorld {
   readonly tally: Tally;
   /** False if a channel's messages can come from several groups, which have no common order. */
   readonly keepsMessageOrder: boolean;
+  /** False while a node of an older release keeps waits from moving. */
+  readonly hasNamedWaits: boolean;
   readonly phase: "work" | "finish" | "audit" | "stop";
   /** An application has noticed a fault. */
   disturbed(what: string): void;
@@ -98,6 +100,12 @@ export class Application implements ConnectionOwner {
   orphan(goneAtMs: number): void {
     this.#orphanedAtMs = goneAtMs;
     if (this.#connection?.isUsed === false) this.#connection.close();
+  }
+
+  /** Closes the current connection later, even if a command is waiting then. */
+  closeIn(ms: number): void {
+    const connection = this.#connection;
+    this.#parts.process.post(ms * 1000, () => connection?.giveUp());
   }
 
   /** Returns a text that no application has used before. */

@@ -80,6 +80,13 @@ export class AppConnection {
     this.#agent.ended();
   }
 
+  /** Closes the connection without waiting for its replies. */
+  giveUp(): void {
+    if (this.isClosed) return;
+    this.close();
+    this.#finishBatch();
+  }
+
   #write(): void {
     if (this.isClosed || this.#isPaused || this.#unsent === "") return;
     const most = Math.min(this.#unsent.length, 4 * BUFFER_BYTES);

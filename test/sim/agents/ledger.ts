@@ -82,9 +82,33 @@ export class Subscription {
   }
 }
 
+/** Compares the order of a lock's grants with the orders that LOCK.QUEUE has shown. */
+class QueueOrder {
+  readonly #queues: (readonly string[])[] = [];
+  readonly #tokens = new Map<string, number>();
+
+  saw(owners: readonly string[]): void {
+    this.#queues.push(owners);
+  }
+
+  /** Returns an owner that this one has overtaken, or was overtaken by. */
+  granted(owner: string, token: number): string | undefined {
+    this.#tokens.set(owner, token);
+    for (const queue of this.#queues.filter((owners) => owners.includes(owner))) {
+      const swapped = queue.find((other, at) => {
+        const otherToken = this.#tokens.get(other) ?? token;
+        return (at - queue.indexOf(owner)) * (otherToken - token) < 0;
+      });
+      if (swapped !== undefined) return swapped;
+    }
+    return undefined;
+  }
+}
+
 /** What the applications of one database share. */
 export class Ledger {
   readonly messages = new Map<string, Message>();
+  readonly queue = new QueueOrder();
   /** The pops that may have taken an element to a connection that has closed. */
   uncertainPops = 0;
   readonly #holders = new Map<string, { readonly owner: string; readonly untilMs: number }>();

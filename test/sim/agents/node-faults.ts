@@ -1,6 +1,7 @@
 /** Makes the nodes that the agents use fail. */
 import { unreachable } from "../../../src/base/assert.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
+import { WAIT_MOVE_GRACE_MS } from "../../../src/base/limits.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { SimCluster } from "../disaster/sim-cluster.ts";
 import type { SimProcess } from "../host/process.ts";
@@ -55,6 +56,14 @@ export function inject(parts: FaultParts, fault: ChaosFault, node: SimNode, forM
       return node.clock.jump(random.pick([-1, 1]) * random.pick([5_000, 60_000, 3_600_000]));
     case "agent-pause":
       return random.pick(parts.agents).pause(forMs * 1000);
+    case "late-resend":
+      // The node misses the ends of its waits, loses their streams, and undoes them at about the time of the resend.
+      cutFromPeers(cluster, node, 150);
+      return void cluster.events.in(140_000, () => {
+        for (const agent of parts.agents)
+          agent.pause((WAIT_MOVE_GRACE_MS + random.between(-200, 800)) * 1000);
+        wires.reset(node.id);
+      });
     default:
       unreachable(fault);
   }

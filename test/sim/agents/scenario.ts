@@ -35,6 +35,7 @@ export type NodeFault = (typeof NODE_FAULTS)[number];
 export const CHAOS_FAULTS = [
   ...NODE_FAULTS,
   ...(["late-input", "late-input", "lost-output", "lost-output", "agent-pause"] as const),
+  "late-resend" as const,
 ];
 
 export type ChaosFault = (typeof CHAOS_FAULTS)[number];

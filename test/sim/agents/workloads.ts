@@ -3,8 +3,10 @@ import { DB_OUT_OF_RANGE, SELECT_WAS_REFUSED } from "../../../src/commands/error
 import { Violation } from "../checkers/checker.ts";
 import { CALL } from "../script-engine.ts";
 import type { Application, Steps, Workload } from "./application.ts";
+import { expect, LEASE_MARGIN_MS, readAll } from "./checks.ts";
 import type { Command, Result } from "./connection.ts";
 import { Counter, isFailure, isUncertain, Subscription } from "./ledger.ts";
+import { consuming, deserting, queueing, watching } from "./wait-workloads.ts";
 
 const RELEASE = `if redis.call("get",KEYS[1]) == ARGV[1] then
     return redis.call("del",KEYS[1])
@@ -14,28 +16,11 @@ end`;
 
 export const LEASE_MS = 3_000;
 
-/** Covers the drift of the nodes' clocks. */
-const LEASE_MARGIN_MS = 20;
-
 const CHANNELS = ["news:0", "news:1"] as const;
 const PATTERN = "news:*";
 
 /** The keys, or their hash tags, whose slots are worth moving. */
 export const KEYS = ["a", "b", "lock", "queued", "shared", "jobs", "news"];
-
-function expect(isTrue: boolean, { name }: Application, what: string, result: Result): void {
-  if (!isTrue)
-    throw new Violation(
-      "every reply is true [S3]",
-      `${name}: ${what} returned ${JSON.stringify(result ?? null).slice(0, 80)}`,
-    );
-}
-
-function* readAll(counters: readonly Counter[]): Steps<boolean> {
-  const results = yield counters.map(({ key }) => ["GET", key]);
-  for (const [index, counter] of counters.entries()) counter.read(results[index]);
-  return !results.some(isFailure);
-}
 
 /** Increments and reads two keys, one command at a time or in pipelines. */
 function counting(app: Application): Workload {
@@ -113,15 +98,22 @@ function locking(app: Application): Workload {
   };
 }
 
-/** Waits in the queue of a lock. Its node withdraws the request if the connection leaves [S8]. */
-function queueing(app: Application): Workload {
+/** Waits for a lock in an explicit session. Its node withdraws the request if the connection leaves [S8]. */
+function inSession(app: Application): Workload {
   return {
     isPinned: true,
     *round() {
       const [owner, sentAtMs] = [app.unique(), app.nowMs];
-      const [result] = yield [["LOCK.ACQUIRE", "queued", owner, String(LEASE_MS), "WAIT", "300"]];
+      const [, result] = yield [
+        ["LOCK.SESSION"],
+        ["LOCK.ACQUIRE", "{queued}tied", owner, String(LEASE_MS), "WAIT", "300"],
+      ];
       if (Array.isArray(result))
-        yield* holding(app, "queued", owner, sentAtMs, ["LOCK.RELEASE", "queued", owner]);
+        yield* holding(app, "{queued}tied", owner, sentAtMs, [
+          "LOCK.RELEASE",
+          "{queued}tied",
+          owner,
+        ]);
     },
   };
 }
@@ -240,26 +232,6 @@ function producing(app: Application): Workload {
   };
 }
 
-/** Waits for elements, sometimes with a write behind the wait. */
-function consuming(app: Application): Workload {
-  const counter = new Counter(`{b}${app.name}`);
-  return {
-    isPinned: true,
-    blocksMs: 500,
-    *round() {
-      const behind = app.random.chance(1, 2) ? [["INCR", counter.key]] : [];
-      const [result, ...others] = yield [["BLPOP", "jobs", "0.4"], ...behind];
-      if (isUncertain(result)) app.ledger.uncertainPops += 1;
-      if (Array.isArray(result)) {
-        app.world.tally.add("agent elements");
-        app.ledger.popped(String(result[1]));
-      }
-      for (const other of others) counter.incremented(other);
-    },
-    audit: () => readAll([counter]),
-  };
-}
-
 /** Ignores a refused SELECT. Once its connection is restricted, no move may lift that. */
 function misdirected(app: Application): Workload {
   return {
@@ -279,7 +251,8 @@ export const TEAMS: readonly (readonly ((app: Application) => Workload)[])[] = [
   [counting, counting, misdirected],
   [counting, flooding],
   [locking, locking, locking],
-  [queueing, queueing],
+  [inSession, inSession],
+  [queueing, queueing, queueing, queueing, watching, deserting],
   [transacting, transacting],
   [publishing, listening, listening],
   [producing, consuming, consuming],

@@ -97,6 +97,11 @@ export class SimCluster implements World, FaultyWorld {
     return this.nodes.filter(({ retired }) => !retired);
   }
 
+  /** Most runs with agents need named waits, which one older node disables. */
+  get olderOdds(): number {
+    return (this.swarm.agents ?? null) === null ? 4 : 16;
+  }
+
   start(): void {
     for (const node of this.nodes) this.boot(node);
   }

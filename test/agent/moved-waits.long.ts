@@ -1,0 +1,167 @@
+/** Waits on a stream that changes its link, in virtual time. */
+import * as assert from "uvu/assert";
+import type { AgentFrame } from "../../src/agent/frames.ts";
+import { LATEST_REVISION } from "../../src/agent/frames.ts";
+import { RECEIPT_KEPT_MS, WAIT_MOVE_GRACE_MS } from "../../src/base/limits.ts";
+import { suite } from "../support/suite.ts";
+import { OPEN, TestLink, TestNode } from "./test-node.ts";
+
+const ACQUIRE = "LOCK.ACQUIRE k me 100000 WAIT 100000";
+const POPPED = "*2\r\n$1\r\nl\r\n$1\r\nx\r\n";
+const LEAVE = { kind: "leave", handle: 1 } as const;
+const END = { kind: "end", handle: 1 } as const;
+const REVISION = { kind: "revision", latest: LATEST_REVISION } as const;
+
+const historyOf = (attempt: number, waitedMs = 0) => ({ tiedThrough: 0, waitedMs, attempt });
+
+const stampOf = (node: TestNode): number => new TestLink(node).data().stamp;
+
+/** Returns a function that sends the same commands on a new link with each call. Further frames follow at once. */
+function copiesOf(node: TestNode, ...commands: readonly string[]) {
+  const data = new TestLink(node).data(...commands);
+  const sinceMs = node.events.nowMs;
+  let attempt = 0;
+  return (...frames: readonly AgentFrame[]): TestLink => {
+    const link = new TestLink(node);
+    const resentThrough = attempt === 0 ? 0 : data.bytes.length;
+    const history = historyOf(attempt, Math.floor(node.events.nowMs - sinceMs));
+    attempt += 1;
+    link.send(REVISION, { ...OPEN, resentThrough, history }, data, ...frames);
+    return link;
+  };
+}
+
+suite("waits on a moved stream", (test) => {
+  test("every kind of wait continues on the next link, and takes effect once", () => {
+    const [push, add] = ["RPUSH l x y", "ZADD l 1 x 2 y"];
+    for (const [wait, wake, check] of [
+      ...["BLPOP m l 0", "BRPOP l 0", "BLMPOP 0 1 l LEFT"].map((pop) => [pop, push, "LLEN l"]),
+      ...["BLMOVE l m LEFT LEFT 0", "BRPOPLPUSH l m 0"].map((pop) => [pop, push, "LLEN m"]),
+      ...["BZPOPMIN l 0", "BZPOPMAX l 0", "BZMPOP 0 1 l MIN"].map((pop) => [pop, add, "ZCARD l"]),
+      ...["REENTRANT", "SHARED", "SEQ id 1"].map((more) => [
+        `${ACQUIRE} ${more}`,
+        "DEL k",
+        "EXISTS k",
+      ]),
+      ["LOCK.ACQUIREALL 2 j k me 100000 WAIT 100000", "DEL k", "EXISTS j"],
+    ] as [string, string, string][]) {
+      const node = new TestNode();
+      node.run("SET k other");
+      const send = copiesOf(node, wait);
+      const [first, second] = [send(), send()];
+      first.send(LEAVE);
+      node.pass(2 * WAIT_MOVE_GRACE_MS);
+      node.run(wake);
+      const withoutLease = ({ text }: TestLink): string => text.replace(/:\d{5,}/, "");
+
+      assert.match(second.text, /^[*$]\d/, wait);
+      assert.is(withoutLease(send()), withoutLease(second), wait);
+      assert.is(node.run(check).text, ":1\r\n", wait);
+    }
+  });
+
+  test("[S10] the commands behind a long wait start only with a new stamp, and count as new", () => {
+    const node = new TestNode();
+    const send = copiesOf(node, "BLPOP l 0", "INCR n", "PUBLISH c m");
+    send();
+    node.run("INCR other");
+    node.pass(2 * RECEIPT_KEPT_MS);
+    node.run("RPUSH l x");
+    const link = send();
+    assert.equal([link.text, link.outputs.at(-1)?.endsWait], [POPPED, true]);
+    assert.is(node.run("EXISTS n").text, ":0\r\n");
+
+    link.send({ kind: "restamp", handle: 1, stamp: stampOf(node) });
+    assert.is(link.text, `${POPPED}:1\r\n:0\r\n`);
+  });
+
+  test("[S10] a rejected wait also delays the commands behind it", () => {
+    assert.match(copiesOf(new TestNode(), "BLPOP l never", "PING")().text, /^-ERR[^\n]*\n$/);
+  });
+
+  test("a new stamp without the end of a wait closes the link", () => {
+    const link = copiesOf(new TestNode(), "BLPOP l 0")({ kind: "restamp", handle: 1, stamp: 1 });
+
+    assert.ok(link.socket.destroyed);
+  });
+
+  test("a waiter gets nothing once its application or its agent has gone", () => {
+    for (const frame of [END, LEAVE]) {
+      const node = new TestNode();
+      copiesOf(node, "BLPOP l 0")().send(frame);
+
+      assert.is(node.run("RPUSH l x", "LLEN l").text, ":1\r\n:1\r\n");
+    }
+  });
+
+  test("[S9] a result that its node could not deliver is undone, unless a resend claims it", () => {
+    for (const isResent of [false, true]) {
+      for (const [command, check, kept] of [
+        ["BLPOP l 0", "LLEN l", 0],
+        [ACQUIRE, "EXISTS k", 1],
+        ["LOCK.ACQUIRE k me 100000", "EXISTS k", 1],
+      ] as const) {
+        const node = new TestNode();
+        node.run("RPUSH l x");
+        const send = copiesOf(node, command);
+        send(LEAVE);
+        assert.is(node.run(check).text, `:${kept}\r\n`, command);
+        if (isResent) assert.match(send().text, /^\*\d/, command);
+        node.pass(2 * WAIT_MOVE_GRACE_MS);
+
+        assert.is(node.run(check).text, `:${isResent ? kept : 1 - kept}\r\n`, command);
+      }
+    }
+  });
+
+  test("CLIENT UNBLOCK ends a wait that has moved", () => {
+    const node = new TestNode();
+    node.run("SET k other");
+    const send = copiesOf(node, "CLIENT ID", ACQUIRE);
+    send();
+    const link = send();
+    node.run(`CLIENT UNBLOCK ${link.text.slice(1, -2)} ERROR`);
+
+    assert.match(link.text, "-UNBLOCKED");
+    assert.is(node.run("LOCK.QUEUE k").text, "*0\r\n");
+  });
+
+  test("LOCK.WATCH keeps its deadline", () => {
+    const node = new TestNode();
+    const [, version] = /:(\d+)/.exec(node.run("LOCK.WATCH k 0").text) ?? [];
+    const send = copiesOf(node, `LOCK.WATCH k ${version} WAIT 3000`);
+    send();
+    node.pass(2_000);
+    const link = send();
+    node.pass(800);
+    assert.is(link.text, "");
+    node.pass(300);
+    assert.match(link.text, /^[*$]-1\r\n$/);
+  });
+
+  test("a RESP3 connection learns of a lost lock after a move", () => {
+    const node = new TestNode();
+    const [first, second] = [copiesOf(node, "HELLO 3", ACQUIRE)(), new TestLink(node)];
+    first.send(LEAVE);
+    second.send(REVISION, { ...first.resumed(), history: historyOf(1) });
+    node.run("LOCK.BREAK k");
+
+    assert.ok(first.outputs.at(-1)?.isListening);
+    assert.match(second.text, "lock-lost");
+  });
+
+  test("a graceful stop gives no waiter an error, even one that cannot move", () => {
+    for (const wait of ["BLPOP l 0", ACQUIRE, `${ACQUIRE} BIND`, "LOCK.WATCH k 999999"]) {
+      const node = new TestNode();
+      node.run("SET k other");
+      const [link, ofOldAgent] = [copiesOf(node, "PING", wait)(), node.run("PING", wait)];
+      link.send(...link.frames.filter((frame) => frame.kind === "tie"));
+      node.frontEnd.stopGracefully();
+      node.pass(200);
+
+      for (const { text, isStreamClosed } of [link, ofOldAgent])
+        assert.equal([text, isStreamClosed], ["+PONG\r\n", true], wait);
+      assert.is(link.outputs.at(-1)?.isResumable, !wait.endsWith("BIND"), wait);
+    }
+  });
+});
