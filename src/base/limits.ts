@@ -784,7 +784,7 @@ export const RECEIPT_KEPT_MS = 30_000;
 /** Size of a reply that a receipt stores. A resent command with a larger reply learns only that it has run. */
 export const RECEIPT_REPLY_BYTES_MAX = 4 * 1024;
 
-/** The same for a blocking pop or a lock request, whose result the client cannot read again. */
+/** The same for a blocking pop or a lock request. A popped element cannot be read again. */
 export const RECEIPT_WAIT_REPLY_BYTES_MAX = 64 * 1024;
 
 /**
@@ -796,10 +796,7 @@ export const RECEIPTS_BYTES_MAX = 64 * 1024 * 1024;
 /** The share of a group's memory that caps {@link RECEIPTS_BYTES_MAX}. */
 export const RECEIPTS_MEMORY_SHARE = 1 / 16;
 
-/**
- * How long a wait keeps its queue position or its result after its stream has left its node. The agent needs less to
- * resend it. If the agent has failed, a lock can stay unused for this long.
- */
+/** How long a wait keeps its queue position after its agent disconnects. Later waiters for the lock stay blocked. */
 export const WAIT_MOVE_GRACE_MS = 2_000;
 
 /** Memory overhead that is counted for each receipt. */

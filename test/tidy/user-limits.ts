@@ -110,6 +110,8 @@ export const USER_LIMITS: ReadonlyMap<string, readonly LimitRow[]> = new Map<str
       "LINK_IDLE_MS",
       "RECEIPT_KEPT_MS",
       "RECEIPT_REPLY_BYTES_MAX",
+      "RECEIPT_WAIT_REPLY_BYTES_MAX",
+      "WAIT_MOVE_GRACE_MS",
       "RECEIPTS_BYTES_MAX",
     ],
   ],
