@@ -718,6 +718,9 @@ export const NO_BACKUP_BEFORE_RESTORE = errorReply(
 export const NO_RESTORE_YET = errorReply(
   "TRYAGAIN a restore needs all nodes of the new cluster to be running a release that supports it, with the upgrade confirmed and without --hold-feature-level",
 );
+export const NO_LIST_OPTIONS_YET = errorReply(
+  "TRYAGAIN LOCK.LIST OPTIONS needs all nodes to be running a release that supports it, with the upgrade confirmed",
+);
 export const NO_STEP_LIMIT_YET = errorReply(
   "TRYAGAIN PAXOS.STEPLIMIT needs all nodes to be running a release that supports it, with the upgrade confirmed",
 );

@@ -446,6 +446,13 @@ export const MUTANTS: readonly Mutant[] = [
     scenario: { file: "commands/limit-rollback.test.ts", title: "every limit rolls a script back" },
   },
   {
+    title: "a release cannot use the reserve",
+    file: "machine/keyspace/net-effect.ts",
+    find: "return holds > 0 ? 0 : bytes;",
+    replace: "return 0;",
+    flags: ["--tenant", "--faults=crash"],
+  },
+  {
     title: "a restart forgets what tenants owe",
     file: "machine/checkpoints.ts",
     find: "tenantWork.restore(meta.tenantDebts ?? []);",

@@ -5,7 +5,6 @@ import {
   LOCK_LIST_LOOKED_MAX,
 } from "../../base/limits.ts";
 import type { ErrorReply } from "../../base/reply.ts";
-import { errorReply } from "../../base/reply.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import type { LockListOperation } from "../../machine/locks/lock-operation.ts";
 import { END_OF_CURSOR, parseCursor, planPage } from "../cursor.ts";
@@ -27,10 +26,6 @@ const OPTIONS = [
 ] as const;
 
 const ALL_OPTIONS = [...OPTIONS, ["options", 0]] as const;
-
-const NO_OPTIONS_YET = errorReply(
-  "TRYAGAIN LOCK.LIST OPTIONS needs all nodes to be running a release that supports it, with the upgrade confirmed",
-);
 
 /** The pattern that matches all keys. */
 const ALL = "*";
@@ -76,7 +71,8 @@ function planList(
   // A script must get the same syntax error as on an older node.
   const parsed = parseList(args, db, isSupported || server !== null);
   if ("kind" in parsed) return answer(parsed);
-  if (parsed.operation.which === "options" && !isSupported) return answer(NO_OPTIONS_YET);
+  if (parsed.operation.which === "options" && !isSupported)
+    return answer(errors.NO_LIST_OPTIONS_YET);
   const place = parseCursor(parsed.cursor, server?.groups ?? 1);
   if (place === null) return answer(END_OF_CURSOR);
   if ("kind" in place) return answer(place);
