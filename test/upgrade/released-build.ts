@@ -26,6 +26,13 @@ export const RELEASE_0_5: ReleasedCommit = {
   featureLevel: 8,
 };
 
+/** The last release whose links between agents and nodes have only revision 1. */
+export const RELEASE_0_12: ReleasedCommit = {
+  commit: "0f4655db4400d5f03fb35825f6aadca086555e31",
+  version: "0.12.0",
+  featureLevel: 15,
+};
+
 /** Rolling upgrades start from the last release of each feature level. An upgrade from an older one skips levels. */
 export const UPGRADED_RELEASES: readonly ReleasedCommit[] = [
   { commit: "2a02a51201435c94a10eb27e55de747d94602e9a", version: "0.1.0", featureLevel: 4 },
@@ -39,7 +46,7 @@ export const UPGRADED_RELEASES: readonly ReleasedCommit[] = [
   { commit: "269f421131deaf53038bb8c138c62d1829a5e481", version: "0.9.0", featureLevel: 12 },
   { commit: "b2a201a4a6308c1323faae1a807e92abfe944e7f", version: "0.10.1", featureLevel: 13 },
   { commit: "76b174c93f0dc357c18fe875f9751b6ec5bc819c", version: "0.11.0", featureLevel: 14 },
-  { commit: "0f4655db4400d5f03fb35825f6aadca086555e31", version: "0.12.0", featureLevel: 15 },
+  RELEASE_0_12,
 ];
 
 /** The baseline of the cost benchmark. It may have the same feature level as this build. */
