@@ -10,7 +10,7 @@ import { Client } from "./client.ts";
 import type { ClientOptions } from "./options.ts";
 
 export { agentConnector } from "./connector/connector.ts";
-export type { AgentConnector } from "./connector/connector.ts";
+export type { AgentConnector, ConnectorOptions } from "./connector/connector.ts";
 export type { Client, ListOptions } from "./client.ts";
 export type { CampaignOptions, Election, ElectionOptions, Leader, Leadership } from "./election.ts";
 export {

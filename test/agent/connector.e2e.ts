@@ -134,6 +134,15 @@ suite(
       assert.match(error.message, `cannot use ${address}: no node listens there`);
     });
 
+    test("following the nodes needs verified TLS", () => {
+      const Connector = agentConnector(["127.0.0.1:1"], { followNodes: true });
+      for (const options of [{}, { tls: { rejectUnauthorized: false } }])
+        assert.throws(
+          () => new Redis({ Connector, lazyConnect: true, ...options }),
+          /followNodes needs/,
+        );
+    });
+
     test("invalid addresses are rejected without being quoted", () => {
       assert.throws(() => agentConnector([]), /needs a list of addresses/);
       assert.throws(() => agentConnector(["a:1", "b"]), /address 2 .* has no port/);

@@ -1,6 +1,7 @@
 /** Runs the agent inside a Node.js application, as a connector of ioredis 5 or 6. */
 import type { Duplex } from "node:stream";
 import type { ConnectionOptions } from "node:tls";
+import type { Following, KnownNodes } from "../../agent/address-list.ts";
 import { Agent } from "../../agent/agent.ts";
 import type { AgentEvent } from "../../agent/ports.ts";
 import { formatEndpoint, parseEndpoint } from "../../base/address.ts";
@@ -11,6 +12,15 @@ import { dialNode, forwardEvents, pipeOf, SYSTEM_PORTS } from "./sockets.ts";
 
 /** The value of ioredis's option `Connector`. Its instance type is `never`, to fit the class of every ioredis version. */
 export type AgentConnector = new (options: unknown) => never;
+
+export interface ConnectorOptions {
+  /**
+   * Also uses the nodes that the cluster announces, until the process exits. It needs `tls` with verified certificates.
+   * Leave it off behind NAT or a tunnel.
+   * @default false
+   */
+  readonly followNodes?: boolean;
+}
 
 /** How long the commands of the last connection may still run after it has closed. */
 const STOP_MS: Millis = 1_000;
@@ -41,12 +51,23 @@ type OnError = (error: Error) => void;
  * Clients with the same connector and the same `tls` object, such as duplicates, share their connections to the nodes.
  * Throws a `TypeError` unless each address is `host:port`.
  */
-export function agentConnector(addresses: readonly string[]): AgentConnector {
+export function agentConnector(
+  addresses: readonly string[],
+  { followNodes = false }: ConnectorOptions = {},
+): AgentConnector {
   const nodes = checkedAddresses(addresses);
   const agents = new Map<ConnectionOptions | boolean, SharedAgent>();
+  let known: KnownNodes | null = null;
 
   function open(tls: ConnectionOptions | boolean, onError: OnError): Duplex {
-    const shared = agents.get(tls) ?? new SharedAgent(nodes, tls, () => agents.delete(tls));
+    const shared =
+      agents.get(tls) ??
+      new SharedAgent(nodes, tls, {
+        followsNodes: followNodes,
+        known,
+        onLearnt: (learnt) => (known = learnt),
+        onUnused: () => agents.delete(tls),
+      });
     agents.set(tls, shared);
     return shared.open(onError);
   }
@@ -57,6 +78,11 @@ export function agentConnector(addresses: readonly string[]): AgentConnector {
     #attempt: object | null = null;
 
     constructor(options: RedisOptions) {
+      const { tls } = options;
+      if (followNodes && (!tls || (tls !== true && tls.rejectUnauthorized === false)))
+        throw new TypeError(
+          "followNodes needs the option tls of ioredis, with verified certificates",
+        );
       this.#options = options;
     }
 
@@ -96,30 +122,41 @@ function checkedAddresses(addresses: readonly string[]): string[] {
   return [...new Set(nodes)];
 }
 
+interface AgentOwner extends Following {
+  onLearnt(known: KnownNodes): void;
+  onUnused(): void;
+}
+
 /** An agent that runs while it has connections. */
 class SharedAgent {
   readonly #agent: Agent;
-  readonly #onUnused: () => void;
+  readonly #owner: AgentOwner;
   #connections = 0;
   /** The last problem of each address since the agent has found a node. */
   readonly #problems = new Map<string, string>();
   /** Belongs to the connection that the agent has closed last. The agent reports the reason directly afterwards. */
   #onClosed: OnError | null = null;
 
-  constructor(nodes: readonly string[], tls: ConnectionOptions | boolean, onUnused: () => void) {
-    const options = tls === false ? undefined : tls === true ? {} : tls;
-    this.#onUnused = onUnused;
-    this.#agent = new Agent(nodes, {
-      ...SYSTEM_PORTS,
-      scheduler: BACKGROUND,
-      dial: (address, events) => {
-        const socket = dialNode(address, options).unref();
-        forwardEvents(socket, events);
-        return pipeOf(socket);
+  constructor(nodes: readonly string[], tls: ConnectionOptions | boolean, owner: AgentOwner) {
+    // NODE_TLS_REJECT_UNAUTHORIZED must not let a login go to an unverified address.
+    const verified = owner.followsNodes === true && { rejectUnauthorized: true };
+    this.#owner = owner;
+    this.#agent = new Agent(
+      nodes,
+      {
+        ...SYSTEM_PORTS,
+        scheduler: BACKGROUND,
+        dial: (address, events) => {
+          const options = tls === false ? undefined : { ...(tls !== true && tls), ...verified };
+          const socket = dialNode(address, options).unref();
+          forwardEvents(socket, events);
+          return pipeOf(socket);
+        },
+        login: () => null,
+        report: (event) => this.#note(event),
       },
-      login: () => null,
-      report: (event) => this.#note(event),
-    });
+      owner,
+    );
   }
 
   open(onError: OnError): Duplex {
@@ -128,7 +165,7 @@ class SharedAgent {
     client.once("close", () => {
       this.#connections -= 1;
       if (this.#connections > 0) return;
-      this.#onUnused();
+      this.#owner.onUnused();
       const limit = setTimeout(() => this.#agent.destroy(), STOP_MS);
       this.#agent.stop(() => clearTimeout(limit));
     });
@@ -137,6 +174,7 @@ class SharedAgent {
 
   /** A node's problem is an error only if it closes a connection. */
   #note(event: AgentEvent): void {
+    if (event.kind === "nodes-learnt") this.#owner.onLearnt(event.known);
     if (event.kind === "moved") this.#problems.clear();
     if (event.kind === "unusable") this.#problems.set(event.address, event.problem);
     if (event.kind !== "connection-closed") return;
