@@ -1,6 +1,6 @@
 /** The list of locks, with search, sorting and pages. It always says which locks the sort covers. */
 import type { VNode } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { DATABASES } from "../../../base/limits.ts";
 import type { Context } from "../context.ts";
 import { lockId, ownRate, scanLocks, type Batch, type Scan } from "../lock-scan.ts";
@@ -8,14 +8,14 @@ import { brief, clientText, clock, count, duration, plural, remaining } from "..
 import type { ListedLock } from "../model/responses.ts";
 import { Card } from "../parts/card.tsx";
 import { InterveneButtons, InterveneDialog, type Intent } from "../parts/intervene.tsx";
+import { PAGE_SIZE, paged } from "../parts/pager.tsx";
 import { ScopeNote } from "../parts/scope.tsx";
+import { SearchField } from "../parts/search-field.tsx";
 import { Table, type Order } from "../parts/table.tsx";
 import { ListedLink } from "../parts/text.tsx";
 import { FAST_MS, SLOW_MS, usePoll } from "../poll.ts";
 import { changeParams } from "../route.ts";
 
-const PAGE_SIZE = 25;
-const TYPING_MS = 250;
 const COLLATOR = new Intl.Collator("en", { numeric: true });
 
 type Compare = (one: ListedLock, other: ListedLock) => number;
@@ -98,9 +98,7 @@ export function LocksPage({ context }: { readonly context: Context }): VNode {
         loading={progress || undefined}
       >
         {(data) => {
-          const pages = Math.max(1, Math.ceil(data.locks.length / PAGE_SIZE));
-          const page = Math.min(pages, Math.max(1, Math.floor(Number(params["page"])) || 1));
-          const rows = sorted(data, order).slice((page - 1) * PAGE_SIZE, page * PAGE_SIZE);
+          const { rows, pager } = paged(sorted(data, order), params);
           return (
             <>
               <ScopeNote context={context} view="locks" />
@@ -111,7 +109,7 @@ export function LocksPage({ context }: { readonly context: Context }): VNode {
                   ? "No locks found."
                   : "No locks found in this batch.",
               )}
-              {rows.length > 0 && <Pager page={page} pages={pages} total={data.locks.length} />}
+              {pager}
             </>
           );
         }}
@@ -195,49 +193,6 @@ function Filters({ scan }: { readonly scan: Scan }): VNode {
   );
 }
 
-interface SearchProps {
-  readonly label: string;
-  readonly hint: string;
-  readonly value: string;
-  readonly change: (value: string) => void;
-}
-
-/** Reports its text after a pause in typing. */
-function SearchField({ label, hint, value, change }: SearchProps): VNode {
-  const [text, setText] = useState(value);
-  const sent = useRef(value);
-  useEffect(() => {
-    // A change that comes from a link or the Back button replaces the text. The echo of typing must not.
-    if (value !== sent.current) setText(value);
-    sent.current = value;
-  }, [value]);
-  useEffect(() => {
-    if (text === sent.current) return undefined;
-    const timer = window.setTimeout(() => {
-      sent.current = text;
-      change(text);
-    }, TYPING_MS);
-    return () => {
-      clearTimeout(timer);
-    };
-  }, [text]);
-  return (
-    <label class="field grow">
-      {label}
-      <input
-        type="search"
-        autocapitalize="off"
-        spellcheck={false}
-        placeholder={hint}
-        value={text}
-        onInput={({ currentTarget }) => {
-          setText(currentTarget.value);
-        }}
-      />
-    </label>
-  );
-}
-
 function Coverage({
   batch: { locks, next, hasAllQueues },
   isFirst,
@@ -274,40 +229,6 @@ function Coverage({
         )}
       </div>
     </div>
-  );
-}
-
-function Pager({
-  page,
-  pages,
-  total,
-}: {
-  readonly page: number;
-  readonly pages: number;
-  readonly total: number;
-}): VNode {
-  const button = (text: string, target: number): VNode => (
-    <button
-      disabled={target < 1 || target > pages}
-      onClick={() => {
-        changeParams({ page: target }, "replace");
-      }}
-    >
-      {text}
-    </button>
-  );
-  return (
-    <nav class="pager" aria-label="Pages">
-      <span class="muted">
-        {(page - 1) * PAGE_SIZE + 1}–{Math.min(total, page * PAGE_SIZE)} of {count(total)}
-      </span>
-      {pages > 1 && (
-        <div class="buttons">
-          {button("Previous page", page - 1)}
-          {button("Next page", page + 1)}
-        </div>
-      )}
-    </nav>
   );
 }
 
