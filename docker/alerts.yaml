@@ -189,6 +189,30 @@ groups:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} has expired, so new connections that rely on it fail"
           action: "Replace the file that paxlock status names, or delete an unused authority from it. Do not restart nodes first: their open links still work."
 
+      - alert: PaxlockAgentCannotLogIn
+        expr: sum by (job) (paxlock_agents_login_failing) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} agents cannot log in, so their applications cannot connect or survive a node failure"
+          action: "Run paxlock agents, and install the current password on the listed hosts."
+
+      - alert: PaxlockAgentHasOneNode
+        expr: sum by (job) (paxlock_agents_with_one_node) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} agents can use only one node, so their applications would fail with it"
+          action: "Run paxlock agents, and check the addresses, firewall and CA file of the listed hosts."
+
+      - alert: PaxlockConnectionsNearLimit
+        expr: paxlock_connections / paxlock_connections_max > 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of maxclients"
+          action: "Look for leaked connections, or raise --maxclients and the open-file limit."
+
       - alert: PaxlockBackupTooOld
         # For hourly backups, of which one may fail. A new cluster gets the same time for its first backup.
         expr: >-

@@ -7,6 +7,7 @@
 import type { Reply } from "../base/reply.ts";
 import type { CertificateStatus } from "../base/tls-settings.ts";
 import { CERTIFICATE_OPTIONS, CERTIFICATE_STATES } from "../base/tls-settings.ts";
+import { AGENT_SUMMARY } from "./agents.ts";
 import { DEGRADATION } from "./health.ts";
 import type { Codec, ValueOf } from "./record.ts";
 import {
@@ -173,14 +174,6 @@ const SATURATION = record({
   commandsPercent: integer,
 });
 
-const AGENT_COUNTS = record({
-  /** The agents that have streams on the node. A stream is one connection of an application. */
-  agents: integer,
-  streams: integer,
-  /** The streams that the node has taken over, since its start or CONFIG RESETSTAT. */
-  resumed: integer,
-});
-
 const STATUS = record({
   /** The reporting node. */
   node: required(integer),
@@ -222,7 +215,7 @@ const STATUS = record({
   /** Set while the node has `maxclients` connections. */
   clientsFull: optional(flag),
   /** Absent while all counts are 0. */
-  agents: optional(AGENT_COUNTS),
+  agents: optional(AGENT_SUMMARY),
   /** The places where the data directory is damaged. Absent if none is known. */
   diskDamage: optional(text),
   /** Absent if the node does not use TLS. */

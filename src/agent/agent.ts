@@ -9,6 +9,8 @@ import type { Link } from "./link.ts";
 import { Links } from "./links.ts";
 import type { AgentPorts, Pipe, PipeEvents } from "./ports.ts";
 import { Relay } from "./relay.ts";
+import { Reporter } from "./reporter.ts";
+import type { SelfReport } from "./self-report.ts";
 import type { StreamOwner } from "./stream.ts";
 import { Stream } from "./stream.ts";
 
@@ -43,6 +45,7 @@ export class Agent {
   readonly #ports: AgentPorts;
   readonly #links: Links<Stream>;
   readonly #judge = new Judge();
+  readonly #reporter: Reporter;
   readonly #streamOwner: StreamOwner;
   readonly #streams = new Map<Stream, Connection>();
   readonly #relays = new Set<Relay>();
@@ -69,7 +72,20 @@ export class Agent {
   #isStopped = false;
 
   /** Starts to dial `addresses`, which must not be empty. The nodes need not be reachable yet. */
-  constructor(addresses: readonly string[], ports: AgentPorts, following: Following = {}) {
+  constructor(addresses: readonly string[], given: AgentPorts, following: Following = {}) {
+    this.#reporter = new Reporter(given, () => ({
+      current: this.#current,
+      open: this.#links.open(),
+      connections: this.#streams.size + this.#relays.size,
+      spareAddresses: this.#links.spareAddresses(),
+    }));
+    const ports: AgentPorts = {
+      ...given,
+      report: (event) => {
+        this.#reporter.note(event);
+        given.report(event);
+      },
+    };
     this.#ports = ports;
     this.#vacancy = { from: null, reason: "it is ready", sinceMs: ports.clock.monotonicMs() };
     this.#streamOwner = {
@@ -121,6 +137,10 @@ export class Agent {
   /** True if a new connection would be served at once. */
   get isReady(): boolean {
     return this.#current?.status?.state === "ready" || this.#isRelaying;
+  }
+
+  selfReport(): SelfReport {
+    return this.#reporter.report();
   }
 
   /** Serves a connection of the application, whose own port is `port`, or 0. Returns the receiver of its events. */
@@ -239,6 +259,7 @@ export class Agent {
       if (nowMs - sinceMs < AGENT_PATIENCE_MS) break;
       stream.close(`no node was available for ${AGENT_PATIENCE_MS / 1000} seconds`);
     }
+    this.#reporter.tick(nowMs);
     const isUrgent = this.#probe(nowMs, hasTrouble);
     const pace = this.#listening.size > 0 ? "listening" : "idle";
     this.#schedule(TICK_MS[isUrgent || !isSettled || this.#waiting.size > 0 ? "busy" : pace]);
@@ -288,6 +309,7 @@ export class Agent {
       }
       if (link === this.#current) {
         if (trouble !== "unready") this.#judge.left(link, nowMs);
+        this.#reporter.noteProblem(`left ${link.address}: ${TROUBLE_TEXTS[trouble]}`);
         this.#vacate(TROUBLE_TEXTS[trouble]);
         this.#use(better);
       }

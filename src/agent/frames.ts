@@ -9,6 +9,8 @@ import { unreachable } from "../base/assert.ts";
 import { ByteReader, ByteWriter } from "../base/bytes.ts";
 import { STREAM_ID_BYTES } from "../base/command-name.ts";
 import type { Millis, NodeId, WallMillis } from "../base/ids.ts";
+import type { SelfReport } from "./self-report.ts";
+import { readSelfReport, writeSelfReport } from "./self-report.ts";
 
 export const LINK_VERSION = "1";
 
@@ -134,6 +136,13 @@ export interface RevisionFrame {
   readonly latest: number;
 }
 
+/** Makes the node list the agent. The node also checks the agent's login, but does not reply. */
+export interface ReportFrame {
+  readonly kind: "report";
+  readonly report: SelfReport;
+  readonly login: Login | null;
+}
+
 export type AgentFrame =
   | RevisionFrame
   | OpenFrame
@@ -145,6 +154,9 @@ export type AgentFrame =
   | (OnStream & { readonly kind: "end" })
   /** The stream has left this link. The node drops the commands that have not started. */
   | (OnStream & { readonly kind: "leave" })
+  | ReportFrame
+  /** The agent now reports to another node. */
+  | { readonly kind: "report-moved" }
   /** Selects the interval of heartbeats. The agent watches a link while it expects messages or late replies there. */
   | { readonly kind: "watch"; readonly isWatched: boolean }
   /** Requests a `nodes` frame, and another after each change. Since revision 2. */
@@ -253,6 +265,8 @@ const CODES = {
   part: 10,
   heartbeat: 20,
   watch: 21,
+  report: 22,
+  "report-moved": 23,
   tie: 14,
   follow: 11,
   nodes: 12,
@@ -306,9 +320,14 @@ export function writeFrame(writer: ByteWriter, frame: AgentFrame | NodeFrame): v
     case "follow":
     case "end":
     case "leave":
+    case "report-moved":
       break;
     case "probe":
       writer.u8(Number(frame.isUrgent));
+      break;
+    case "report":
+      writeSelfReport(writer, frame.report);
+      writeLogin(writer, frame.login);
       break;
     case "watch":
       writer.u8(Number(frame.isWatched));
@@ -348,11 +367,7 @@ function writeOut(writer: ByteWriter, frame: OutFrame): void {
 function writeOpen(writer: ByteWriter, frame: OpenFrame): void {
   writer.text(frame.id);
   writer.varint(frame.port);
-  writer.u8(Number(frame.login !== null));
-  if (frame.login !== null) {
-    writer.text(frame.login.user);
-    writer.text(frame.login.password);
-  }
+  writeLogin(writer, frame.login);
   writeSized(writer, frame.state);
   writeSized(writer, frame.cursor);
   writer.varint(frame.restart);
@@ -362,6 +377,13 @@ function writeOpen(writer: ByteWriter, frame: OpenFrame): void {
   writer.varint(frame.history.tiedThrough);
   writer.varint(frame.history.waitedMs);
   writer.varint(frame.history.attempt);
+}
+
+function writeLogin(writer: ByteWriter, login: Login | null): void {
+  writer.u8(Number(login !== null));
+  if (login === null) return;
+  writer.text(login.user);
+  writer.text(login.password);
 }
 
 function writeStatus(writer: ByteWriter, frame: StatusFrame): void {
@@ -400,6 +422,9 @@ export function decodeNodeFrame(body: Uint8Array): NodeFrame | null {
 
 function readAgentFrame(reader: ByteReader): AgentFrame | null {
   const code = reader.u8();
+  if (code === CODES.report)
+    return { kind: "report", report: readSelfReport(reader), login: readLogin(reader) };
+  if (code === CODES["report-moved"]) return { kind: "report-moved" };
   if (code === CODES.watch) return { kind: "watch", isWatched: readFlag(reader) };
   if (code === CODES.follow) return { kind: "follow" };
   if (code === CODES.probe) return { kind: "probe", isUrgent: readFlag(reader) };
@@ -441,7 +466,7 @@ function readOpen(reader: ByteReader, handle: number): OpenFrame | null {
     handle,
     id: reader.text(),
     port: reader.varint(),
-    login: readFlag(reader) ? { user: reader.text(), password: reader.text() } : null,
+    login: readLogin(reader),
     state: readSized(reader),
     cursor: readSized(reader),
     restart: reader.varint(),
@@ -535,6 +560,10 @@ function readNodes(reader: ByteReader): NodesFrame | null {
     splitClusters: readTexts(),
   };
   return frame.addresses.every((address) => parseEndpoint(address).ok) ? frame : null;
+}
+
+function readLogin(reader: ByteReader): Login | null {
+  return readFlag(reader) ? { user: reader.text(), password: reader.text() } : null;
 }
 
 function readFlag(reader: ByteReader): boolean {

@@ -76,6 +76,11 @@ export class Links<Stream extends LinkedStream> {
     return retired;
   }
 
+  /** Counts the addresses that have no link, and are not known to fail. */
+  spareAddresses(): number {
+    return this.#targets.filter(({ link, failures }) => link === null && failures === 0).length;
+  }
+
   /** Returns the address of a node that serves clients, but cannot carry streams. */
   relayAddress(nowMs: Millis): string | null {
     const serves = ({ link, isOlderRelease, isConfigured }: Target<Stream>): boolean => {

@@ -50,6 +50,8 @@ export type AgentEvent =
 export interface AgentPorts {
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly scheduler: Scheduler;
+  /** How `paxlock agents` shows this agent. */
+  readonly identity?: { readonly host: string; readonly version: string };
   /** Connects to a node's client port. Bytes that are written before the connection is up are queued. */
   dial(address: string, events: PipeEvents): Pipe;
   /** Returns a number from 0 up to, but excluding, 1. */

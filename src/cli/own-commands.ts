@@ -118,6 +118,13 @@ export const AGENT_COMMAND = {
         "Allows a --bind address other than loopback. Anyone who can reach it uses the agent's login, without TLS. In the --config file, write allow-remote yes.",
     },
     {
+      name: "metrics-address",
+      placeholder: "host:port",
+      meaning:
+        "Serves /metrics and /readyz over HTTP, without a login. An empty host means all interfaces.",
+      default: "metrics-address in the --config file, or off",
+    },
+    {
       name: "ready",
       meaning:
         "Starts no agent. Waits until the agent with the same port or socket serves requests as the configured user, and exits with 1 if it does not.",
@@ -452,6 +459,11 @@ export const HISTORY_COMMAND = {
 export const VERIFY_COMMAND = {
   name: "verify",
   options: NODE_OPTIONS,
+} as const satisfies OwnCommand;
+
+export const AGENTS_COMMAND = {
+  name: "agents",
+  options: [...NODE_OPTIONS, { name: "json", meaning: "Prints one line of JSON per agent." }],
 } as const satisfies OwnCommand;
 
 export const TENANTS_COMMAND = {

@@ -1,6 +1,9 @@
 /** The administrative commands that only nodes send. Other releases use the same names and arguments. */
+import { AGENTS } from "../admin/agents.ts";
 import type { AdminHandler } from "../commands/paxos/definition.ts";
 import { OK } from "../base/reply.ts";
+import { LIST_AGENTS } from "../commands/paxos/fleet.ts";
+import { unaskable } from "../commands/paxos/paxos-status.ts";
 import { REMOVE_SEVERAL } from "../commands/paxos/paxos-members.ts";
 import { BEFORE_STOP } from "../commands/paxos/stop-check.ts";
 import type { Scope } from "./admin-port.ts";
@@ -30,6 +33,16 @@ export const INTERNAL_COMMANDS: readonly InternalCommand[] = [
     *run({ parts, self }, [, group]) {
       parts.leadership.manual.completed(Number(group), self);
       return OK;
+    },
+  },
+  {
+    name: LIST_AGENTS,
+    parse,
+    runsOn: ([, node]) => Number(node),
+    check: (scope, [, node]) => unaskable(scope, Number(node)),
+    isQuery: () => true,
+    *run({ context }) {
+      return AGENTS.encode(context.options.agents?.()?.list() ?? []);
     },
   },
   { name: OPEN_SNAPSHOT, parse, run: ({ workflows }) => workflows.backup() },

@@ -8,6 +8,8 @@ export interface ServerStatistics {
   /** The agents that now have streams on this node, and those streams. */
   readonly agents: number;
   readonly streams: number;
+  /** The links of agents, including idle ones. Each counts against `maxclients`, like each stream. */
+  readonly links: number;
   readonly streamsResumed: number;
   readonly commandsProcessed: number;
   readonly inputBytes: number;

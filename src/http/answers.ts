@@ -2,6 +2,8 @@
 import { HISTORY_WARNINGS } from "../base/history-query.ts";
 import { HISTORY_KINDS } from "../base/history-sink.ts";
 import { CERTIFICATE_OPTIONS, CERTIFICATE_STATES } from "../base/tls-settings.ts";
+import { LOGIN_STATES } from "../admin/agents.ts";
+import { AGENT_FAULTS } from "../commands/paxos/fleet.ts";
 import { RESTORE_STATES } from "../admin/status.ts";
 import { PLACE_PHASES, TICKET_STATES } from "../machine/locks/lock-records.ts";
 
@@ -266,6 +268,34 @@ const certificate = object("Certificate", {
   state: { ...text, enum: CERTIFICATE_STATES },
 });
 
+const agent = object("Agent", {
+  id: text,
+  address: { ...text, description: "The IP address from which the agent has connected" },
+  host: { ...text, description: "Empty, like `version`, for an agent before 0.13.0" },
+  user: text,
+  login: { ...text, enum: LOGIN_STATES },
+  version: text,
+  node: { ...number, description: "The node for new connections, or 0" },
+  connections: number,
+  usableNodes: orNull({ ...list(number), description: "The ready nodes to which it has links" }),
+  spareAddresses: { ...number, description: "Addresses that it knows but does not need now" },
+  problem: { ...text, description: "Its latest problem, which may have ended" },
+  problemAgeMs: number,
+  faults: list({ ...text, enum: AGENT_FAULTS }),
+});
+
+export const agents = ofCommand({
+  200: said(
+    "The agents, starting with those that have faults",
+    object("AgentList", {
+      agents: list(agent),
+      unlistedNodes: { ...list(number), description: "Members whose agents may be missing" },
+    }),
+  ),
+});
+
+const agentFinding = object("AgentFinding", { count: number, names: list(text) });
+
 export const cluster = ofCommand({
   200: said(
     "The cluster status, from the nodes that responded",
@@ -299,6 +329,11 @@ export const cluster = ofCommand({
               },
               notReplaced: { ...text, description: "Why its replicas will not move" },
               reason: text,
+              agents: object(
+                "AgentSummary",
+                { agents: number, streams: number, resumed: number },
+                { failedLogin: agentFinding, oneNode: agentFinding },
+              ),
               sinkErrors: list(object("SinkError", { sink: text, error: text })),
               recovery: object("Recovery", {
                 state: { ...text, enum: RESTORE_STATES },
@@ -475,6 +510,19 @@ const clusterPoint = object("ClusterPoint", {
   nodes: { ...number, description: "The number of members whose activity is included" },
   commandsPerSecond: fraction,
   errorsPerSecond: fraction,
+  topErrors: {
+    ...list(
+      object("ErrorRate", {
+        code: text,
+        tenant: orNull({
+          ...text,
+          description: "Null without a tenant, or without permission to list tenants",
+        }),
+        perSecond: fraction,
+      }),
+    ),
+    description: "The five most frequent errors. They may lag by one point",
+  },
   connections: number,
   keys: { ...number, description: "Includes the keys of tenants" },
   waiters: number,

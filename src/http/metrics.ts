@@ -331,8 +331,13 @@ const ROWS: readonly Row[] = [
   },
   {
     name: "paxlock_connections",
-    help: "Clients connected to this node",
-    read: (server) => [[[...server.sessions()].length]],
+    help: "Connections that count against maxclients on this node: clients, and the links of agents",
+    read: (server) => [[[...server.sessions()].length + server.statistics().links]],
+  },
+  {
+    name: "paxlock_connections_max",
+    help: "This node's maxclients",
+    read: (server) => [[Number(server.config().get("maxclients"))]],
   },
   {
     name: "paxlock_connections_received_total",
@@ -348,6 +353,21 @@ const ROWS: readonly Row[] = [
     name: "paxlock_agents",
     help: "Agents that have connections of their applications on this node",
     read: (server) => [[server.statistics().agents]],
+  },
+  {
+    name: "paxlock_agents_login_failing",
+    help: "Agents that report to this node and cannot log in",
+    read: (server) => [[server.status().agents?.failedLogin?.count ?? 0]],
+  },
+  {
+    name: "paxlock_agents_with_one_node",
+    help: "Agents that report to this node and can use only one of several nodes",
+    read: (server) => [[server.status().agents?.oneNode?.count ?? 0]],
+  },
+  {
+    name: "paxlock_agent_links",
+    help: "Links of agents to this node, including idle ones",
+    read: (server) => [[server.statistics().links]],
   },
   {
     name: "paxlock_agent_connections",

@@ -1,6 +1,7 @@
 /** Routes for cluster status and node activity, used by the dashboard. */
 import type { FastifyInstance } from "fastify";
 import { viewCluster } from "../commands/paxos/cluster-view.ts";
+import { fleetOf } from "../commands/paxos/fleet.ts";
 import { readStatus, type NodeStatus } from "../admin/status.ts";
 import { totalKeys } from "../commands/statistics.ts";
 import { isErrorReply } from "../resp/reply-parser.ts";
@@ -44,6 +45,32 @@ export function nodeRoutes(routes: FastifyInstance, serving: () => ServingNode |
   );
 
   routes.get(
+    "/v1/agents",
+    {
+      schema: {
+        operationId: "listAgents",
+        summary: "List the agents that are connected to the cluster",
+        response: answers.agents,
+      },
+    },
+    async (request, reply) => {
+      const node = serving();
+      if (node === null) return sendProblem(reply, STARTING);
+      const client = node.connect({ user: userOf(request), address: "dashboard" });
+      try {
+        const status = await client.call("PAXOS.STATUS");
+        if (isErrorReply(status)) return await sendProblem(reply, problemOf(status));
+        const replies = new Map<number, unknown>();
+        for (const { node: id } of readStatus(status)?.nodes ?? [])
+          replies.set(id, await client.call("PAXOS.STATUS", "AGENTS", String(id)));
+        return fleetOf(replies);
+      } finally {
+        client.close();
+      }
+    },
+  );
+
+  routes.get(
     "/v1/activity",
     {
       schema: {
@@ -56,7 +83,7 @@ export function nodeRoutes(routes: FastifyInstance, serving: () => ServingNode |
       const node = serving();
       if (node === null) return sendProblem(reply, STARTING);
       const { server } = node;
-      const { commandsProcessed, errorReplies } = server.statistics();
+      const { commandsProcessed, errorReplies, links } = server.statistics();
       const groups = server.groupStatistics();
       const { state, stateMax } = server.memory();
       return {
@@ -66,7 +93,7 @@ export function nodeRoutes(routes: FastifyInstance, serving: () => ServingNode |
         entries: groups.reduce((sum, { appliedIndex }) => sum + appliedIndex, 0),
         keys: totalKeys(groups),
         waiters: server.locks.statistics().waiters,
-        connections: [...server.sessions()].length,
+        connections: [...server.sessions()].length + links,
         groups: groups.map((one) => ({
           group: one.group,
           keys: totalKeys([one]),

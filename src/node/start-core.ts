@@ -131,7 +131,7 @@ export async function startCore(parts: CoreParts): Promise<StartedCore> {
       busyMs: eventLoopBusyMs,
       tenantsIgnoringSelect: () => server.traffic.port?.tenants.ignoringSelect() ?? [],
       clientsFull: () => server.excessClients >= 0,
-      agents: () => ({ ...server.agents, resumed: server.counters.streamsResumed }),
+      agents: () => server.agents,
       certificates: () =>
         [parts.clientTls, tls].flatMap(
           (each) => each?.certificates((line) => log.warn(line)) ?? [],

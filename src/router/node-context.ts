@@ -1,6 +1,7 @@
 /** The view of a node that `router/` and `cluster/` have. `NodeCore` implements it. */
 import type { GroupId, Millis, NodeId } from "../base/ids.ts";
 import type { CertificateStatus } from "../base/tls-settings.ts";
+import type { AgentSummary, ListedAgent } from "../admin/agents.ts";
 import type { Degradation } from "../admin/health.ts";
 import type { ClientPorts, NodeStatus } from "../admin/status.ts";
 import type { Catalog } from "../group/catalog.ts";
@@ -56,7 +57,8 @@ export interface RouterOptions {
   /** Returns true while the node has `maxclients` connections. */
   readonly clientsFull?: () => boolean;
   readonly tenantsIgnoringSelect?: () => readonly string[];
-  readonly agents?: () => NonNullable<NodeStatus["agents"]>;
+  /** Returns null until the node serves clients. */
+  readonly agents?: () => { summary(): AgentSummary; list(): ListedAgent[] } | null;
   /** Returns the total time in which the event loop has not been idle. */
   readonly busyMs?: () => Millis;
   readonly certificates?: () => readonly CertificateStatus[];

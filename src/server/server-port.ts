@@ -144,7 +144,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
       return {
         connectionsReceived: counters.connectionsReceived,
         connectionsRejected: counters.connectionsRejected,
-        ...server.agents,
+        ...(server.agents?.counts ?? { agents: 0, streams: 0, links: 0 }),
         streamsResumed: counters.streamsResumed,
         commandsProcessed: counters.commandsProcessed,
         inputBytes: counters.inputBytes,

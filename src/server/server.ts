@@ -329,6 +329,7 @@ export class Server {
     const server: LinkServer = {
       pubsub: this.pubsub,
       counters: this.counters,
+      users: this.#directory,
       warn: this.#warn,
       busyMs: this.#busyMs,
       isLeaving: () => this.#stopping || this.#evacuation !== null,
@@ -345,9 +346,9 @@ export class Server {
     this.#links = new Links(core, server);
   }
 
-  /** The agents that have connections on this node, and those connections. */
-  get agents(): Links["counts"] {
-    return this.#links?.counts ?? { agents: 0, streams: 0 };
+  /** Null until the node serves. */
+  get agents(): Pick<Links, "counts" | "list" | "summary"> | null {
+    return this.#links;
   }
 
   connections(): Iterable<Connection> {

@@ -34,6 +34,7 @@ const agentFrame: fc.Arbitrary<AgentFrame> = fc.oneof(
   fc.record({ kind: fc.constantFrom("end" as const, "leave" as const), handle: number }),
   fc.record({ kind: kind("follow") }),
   fc.record({ kind: kind("restamp"), handle: number, stamp: number }),
+  fc.record({ kind: kind("watch"), isWatched: fc.boolean() }),
   fc.record({ kind: kind("probe"), isUrgent: fc.boolean() }),
   fc.record({
     ...{ kind: kind("data"), handle: number, stamp: number, answered: number },

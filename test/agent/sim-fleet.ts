@@ -100,6 +100,7 @@ export class SimFleet {
     };
     const core: Agent = new Agent(nodes.map(String), {
       ...{ clock, scheduler: process.scheduler(clock), login: () => agent.login },
+      identity: { host: name, version: "1.2.3" },
       random: () => random.next() / 2 ** 32,
       randomBytes: (count) => String(random.next()).padEnd(count, ".").slice(0, count),
       report: (event) => {

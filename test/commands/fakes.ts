@@ -163,6 +163,7 @@ export function fakeServer(
       connectionsRejected: 2,
       agents: 11,
       streams: 12,
+      links: 0,
       streamsResumed: 13,
       commandsProcessed: 3,
       inputBytes: 4,

@@ -119,6 +119,21 @@ suite(
       });
     });
 
+    test("agents without a login or a second node raise alerts, and so does a nearly full node", async () => {
+      const well = {
+        agents_login_failing: "0",
+        agents_with_one_node: "0",
+        connections: "40",
+        connections_max: "60",
+      };
+      await checkCases({
+        well: [well],
+        password: [{ ...well, agents_login_failing: "1" }, "AgentCannotLogIn"],
+        firewall: [{ ...well, agents_with_one_node: "2" }, "AgentHasOneNode"],
+        full: [{ ...well, connections: "55" }, "ConnectionsNearLimit"],
+      });
+    });
+
     test("a damaged file raises an alert, even if it was repaired between two scrapes", async () => {
       await checkCases({
         intact: [{ disk_damaged: "0", disk_damaged_files_total: "0" }],

@@ -164,6 +164,7 @@ suite(
           "/v1/activity",
           "/v1/tenants",
           "/v1/layout",
+          "/v1/agents",
           "/nosuch",
         ];
         for (const path of [...closed, "/v1/locks?tenant=bills", "/v1/locks/lock?tenant=bills"]) {

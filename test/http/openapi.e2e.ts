@@ -150,6 +150,7 @@ suite(
         await ask(200, "get /v1/locks", "", { query: "?allTenants=true" });
         await ask(200, `get ${lock}/matches`, "free");
         await ask(200, "get /v1/layout");
+        await ask(200, "get /v1/agents");
         await ask(200, "get /v1/tenants/{tenant}", "orders");
         await ask(404, "get /v1/tenants/{tenant}", "nobody");
         await ask(404, "get /v1/locks", "", { query: "?tenant=nobody" });

@@ -9,7 +9,7 @@ import type { NodeStatus } from "../../admin/status.ts";
 import type { ClientReply } from "../../resp/reply-parser.ts";
 import { type ClusterClient, failureOf } from "../connection/cluster-client.ts";
 import { NodeClient, NodeUnreachable } from "../connection/node-client.ts";
-import { askPeers, askStatus } from "../connection/node-status.ts";
+import { askPeers, askStatus, askStranded } from "../connection/node-status.ts";
 import { Unavailable } from "../output/complain.ts";
 import { readDraining } from "./layout.ts";
 import type { Membership } from "./member-text.ts";
@@ -42,6 +42,11 @@ export class MemberContact {
     const isBalanced = status.replicas !== undefined && (view.groups[0]?.leaseMs ?? 0) > 0;
     const draining = isBalanced ? readDraining(await client.call("PAXOS.BALANCE")) : [];
     return { view, statuses: [status, ...others], draining };
+  }
+
+  /** Returns warnings about the agents that depend on the running nodes `leaving`. */
+  async stranded(leaving: readonly NodeId[]): Promise<string[]> {
+    return askStranded(this.#current ?? (await this.#contact()).client, leaving);
   }
 
   /** Sends a command once, on a connection of its own, so that {@link membership} can report progress meanwhile. */

@@ -112,7 +112,7 @@ class MemberChange {
       case "replace":
         if ([order.old, order.node].every((node) => memberOf(this.#view, node) === undefined))
           throw new CommandFailed(`node ${order.old} is not a member; see paxlock member list`);
-        if (!(await this.#confirm(this.#showRemoval([order.old], order.node)))) return;
+        if (!(await this.#confirm(await this.#showRemoval([order.old], order.node)))) return;
         await this.#add(order.node, order.address);
         return this.#remove(order.old);
     }
@@ -140,7 +140,7 @@ class MemberChange {
     // Nodes that are down go first, so that every step in between has a working majority.
     const isUp = (node: NodeId): number => Number(memberOf(this.#view, node)?.state === "up");
     const nodes = [...new Set(found)].sort((a, b) => isUp(a) - isUp(b));
-    const members = this.#showRemoval(nodes);
+    const members = await this.#showRemoval(nodes);
     const together = (mode: string): Promise<void> =>
       this.#command(["PAXOS.REMOVENODE", mode, ...members.map(String)], () => null);
     if (members.length > (isDryRun ? 0 : 1)) await together("CHECK");
@@ -157,9 +157,17 @@ class MemberChange {
   }
 
   /** Prints the plan, and returns those of the nodes that are members. */
-  #showRemoval(nodes: readonly NodeId[], added?: NodeId): NodeId[] {
+  async #showRemoval(nodes: readonly NodeId[], added?: NodeId): Promise<NodeId[]> {
     const leaving = nodes.flatMap((node) => memberOf(this.#view, node) ?? []);
-    if (leaving.length > 0) showPlan(removalPlan(this.#membership, leaving, added));
+    if (leaving.length === 0) return [];
+    const running = leaving.filter(({ state }) => state === "up").map(({ node }) => node);
+    const warnings = await this.#contact.stranded(running);
+    // The removal must not start after a timeout or an interrupt.
+    this.#ended.signal.throwIfAborted();
+    showPlan([
+      ...removalPlan(this.#membership, leaving, added),
+      ...warnings.map((text) => ["Warning", text] as const),
+    ]);
     return leaving.map(({ node }) => node);
   }
 

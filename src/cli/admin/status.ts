@@ -20,7 +20,7 @@ import {
   rejection,
   type NodeAddress,
 } from "../connection/node-client.ts";
-import { askPeers, askStatus } from "../connection/node-status.ts";
+import { askPeers, askStatus, askStranded, uncheckedAgents } from "../connection/node-status.ts";
 import {
   PENDING,
   repeat,
@@ -158,7 +158,10 @@ async function askAfterWarmUp(client: NodeClient): Promise<string | null> {
 /** Returns the reason why the node must keep running, or null. */
 async function askToStop(client: NodeClient): Promise<string | null> {
   const reply = await client.call("PAXOS.STATUS", "BEFORE-STOP");
-  if (!isErrorReply(reply)) return null;
+  if (!isErrorReply(reply)) {
+    for (const text of await strandedByStop(client)) warn(`warning: ${text}`);
+    return null;
+  }
   const { kind } = classify(reply);
   // Releases before 0.6.0 try to parse BEFORE-STOP as a node id.
   if (kind === "not-a-node-id") {
@@ -170,6 +173,20 @@ async function askToStop(client: NodeClient): Promise<string | null> {
   }
   if (kind === "try-again") return reply.text.slice("TRYAGAIN ".length);
   throw rejection(client.endpoint, reply.text);
+}
+
+/** Returns warnings about the agents that depend on this node and the others that are about to stop. */
+async function strandedByStop(client: NodeClient): Promise<string[]> {
+  try {
+    const { asked, nodes } = await askView(client);
+    const leaving = nodes.filter(({ node, stopping }) => node === asked || stopping);
+    return await askStranded(
+      client,
+      leaving.map(({ node }) => node),
+    );
+  } catch (thrown) {
+    return uncheckedAgents(thrown);
+  }
 }
 
 async function once(asked: Asked): Promise<void> {

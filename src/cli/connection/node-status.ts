@@ -1,7 +1,9 @@
 /** Fetches the status of nodes. */
 import { readStatus, type NodeStatus } from "../../admin/status.ts";
+import type { NodeId } from "../../base/ids.ts";
+import { fleetOf, strandingWarnings, type Fleet } from "../../commands/paxos/fleet.ts";
 import { isErrorReply } from "../../resp/reply-parser.ts";
-import type { NodeClient } from "./node-client.ts";
+import { NodeUnreachable, type NodeClient } from "./node-client.ts";
 
 /** Gets a node's status through the connected node. Returns a string that describes the problem if that fails. */
 export async function askStatus(
@@ -22,4 +24,30 @@ export async function askPeers(client: NodeClient, own: NodeStatus): Promise<Nod
     if (typeof status !== "string") peers.push(status);
   }
   return peers;
+}
+
+/** Gets the agents of `nodes` through the connected node. */
+export async function askFleet(client: NodeClient, nodes: readonly NodeId[]): Promise<Fleet> {
+  const replies = new Map<NodeId, unknown>();
+  for (const node of nodes)
+    replies.set(node, await client.call("PAXOS.STATUS", "AGENTS", String(node)));
+  return fleetOf(replies);
+}
+
+/** Returns warnings about the agents that depend on the running nodes `leaving`. A failed check is a warning too. */
+export async function askStranded(
+  client: NodeClient,
+  leaving: readonly NodeId[],
+): Promise<string[]> {
+  try {
+    // An agent reports to the node that it uses, so the other nodes list no agent that depends on these.
+    return strandingWarnings(await askFleet(client, leaving), leaving);
+  } catch (thrown) {
+    return uncheckedAgents(thrown);
+  }
+}
+
+export function uncheckedAgents(thrown: unknown): string[] {
+  if (!(thrown instanceof NodeUnreachable)) throw thrown;
+  return [`the agents could not be checked: ${thrown.message}`];
 }

@@ -1,4 +1,5 @@
 /** Runs the agent inside a Node.js application, as a connector of ioredis 5 or 6. */
+import { hostname } from "node:os";
 import type { Duplex } from "node:stream";
 import type { ConnectionOptions } from "node:tls";
 import type { Following, KnownNodes } from "../../agent/address-list.ts";
@@ -9,6 +10,7 @@ import type { Millis } from "../../base/ids.ts";
 import type { Scheduler } from "../../base/ports.ts";
 import { ClientStream } from "./client-stream.ts";
 import { dialNode, forwardEvents, pipeOf, SYSTEM_PORTS } from "./sockets.ts";
+import { CONNECTOR_VERSION } from "./version.ts";
 
 /** The value of ioredis's option `Connector`. Its instance type is `never`, to fit the class of every ioredis version. */
 export type AgentConnector = new (options: unknown) => never;
@@ -152,6 +154,7 @@ class SharedAgent {
           forwardEvents(socket, events);
           return pipeOf(socket);
         },
+        identity: { host: hostname(), version: CONNECTOR_VERSION },
         login: () => null,
         report: (event) => this.#note(event),
       },

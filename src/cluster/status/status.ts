@@ -61,7 +61,7 @@ export function nodeStatus(
   const diskDamage = ascii(options.diskDamage?.() ?? "");
   const { degradation, repeatedOutages } = context.health;
   const saturation = context.saturation.current;
-  const agents = options.agents?.();
+  const agents = options.agents?.()?.summary();
   const recovery = restoreStatus(context);
   const [{ sinks }, history] = [exporter.status(), exporter.health()];
   const sinkErrors = sinks.flatMap(({ name, error }) =>
@@ -79,7 +79,9 @@ export function nodeStatus(
     ...(tenantsIgnoringSelect.length === 0 ? {} : { tenantsIgnoringSelect }),
     ...(diskDamage === "" ? {} : { diskDamage }),
     ...(options.clientsFull?.() === true ? { clientsFull: true } : {}),
-    ...(agents === undefined || agents.streams + agents.resumed === 0 ? {} : { agents }),
+    ...(agents === undefined || Object.values(agents).every((value) => value === 0)
+      ? {}
+      : { agents }),
     ...(saturation === null ? {} : { saturation }),
     rescuesDefaultUser: options.rescuesDefaultUser ?? false,
     ...(certificates.length === 0 ? {} : { certificates }),

@@ -15,6 +15,7 @@ import type {
   RestoreStatus,
   SinkError,
 } from "../../admin/status.ts";
+import { agentWarnings } from "./fleet.ts";
 import { optionWarnings } from "./option-differences.ts";
 import { restoreWarnings } from "./restore-status.ts";
 import { isBehind, lostGroupProblems, toleranceOf, type Tolerance } from "./tolerance.ts";
@@ -192,6 +193,7 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
           `a client of tenant ${tenant} has ignored a refused SELECT in the last hour, and shares database 0 with the tenant's locks; remove the database number from its URL`,
       ),
       ...statuses.flatMap(saturationWarnings),
+      ...agentWarnings(nodes),
       ...optionWarnings(statuses),
       ...certificateWarnings(nodes),
       ...nodeIdWarnings(statuses),

@@ -2,16 +2,26 @@
 import { notAMember, unreachableFrom } from "../../admin/errors.ts";
 import { statusReply } from "../../admin/status.ts";
 import type { NodeId } from "../../base/ids.ts";
+import type { ErrorReply } from "../../base/reply.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import { isWord } from "../arguments.ts";
 import * as errors from "../error-replies.ts";
 import { answer } from "../plans.ts";
+import { LIST_AGENTS } from "./fleet.ts";
 import { healthyReply } from "./restore-status.ts";
 import { readinessProblem, requiredGroups } from "../readiness.ts";
 import { oneOf, token } from "../spec.ts";
 import { BEFORE_STOP } from "./stop-check.ts";
+import type { AdminPort } from "./admin-port.ts";
 import type { AdminSpec } from "./definition.ts";
-import { ADMIN_METADATA, adminCommand, NODE_ID, parseNodeId } from "./definition.ts";
+import { ADMIN_METADATA, adminCommand, isInvalid, NODE_ID, parseNodeId } from "./definition.ts";
+
+/** Returns the error for a query to a node that cannot be asked, or null. */
+export function unaskable(node: AdminPort, id: NodeId | null): ErrorReply | null {
+  if (id === null || id === node.self) return null;
+  if (!node.isMember(id)) return notAMember(id);
+  return node.isConnected(id) ? null : unreachableFrom(id, node.self);
+}
 
 export const statusSpecs: readonly AdminSpec[] = [
   adminCommand<NodeId | null>({
@@ -20,11 +30,29 @@ export const statusSpecs: readonly AdminSpec[] = [
     onMove: ([, word = ""]) => (isWord(word, "before-stop") ? "tied" : "plain"),
     allowed: ["no-majority"],
     summary:
-      "Returns a node's view of the cluster: members, feature levels, and each group's leader, ballot, log indexes, lag and lease. BEFORE-STOP returns OK if every group keeps its majority without this node and the other nodes that are about to stop, and then counts this node among them for two minutes. Otherwise it returns TRYAGAIN",
+      "Returns a node's view of the cluster: members, feature levels, and each group's leader, ballot, log indexes, lag and lease. BEFORE-STOP returns OK if every group keeps its majority without this node and the other nodes that are about to stop, and then counts this node among them for two minutes. Otherwise it returns TRYAGAIN. AGENTS lists the agents that report to a node",
     since: "0.1.0",
     complexity: "O(N) in the number of groups and nodes",
-    arguments: [oneOf("subject", [NODE_ID, token("BEFORE-STOP")], { optional: true })],
-    intercept: ([, word = "", ...rest]) => {
+    arguments: [
+      oneOf(
+        "subject",
+        [
+          NODE_ID,
+          token("BEFORE-STOP"),
+          {
+            name: "agents",
+            type: "block",
+            arguments: [token("AGENTS"), { ...NODE_ID, optional: true }],
+          },
+        ],
+        { optional: true },
+      ),
+    ],
+    intercept: ([, word = "", ...rest], server) => {
+      if (isWord(word, "agents") && rest.length <= 1) {
+        const id = rest[0] === undefined ? server.nodeId : parseNodeId(rest[0]);
+        return isInvalid(id) ? answer(id) : { kind: "paxos", args: [LIST_AGENTS, String(id)] };
+      }
       if (rest.length > 0) return answer(errors.TOO_MANY_STATUS_ARGUMENTS);
       return isWord(word, "before-stop") ? { kind: "paxos", args: [BEFORE_STOP] } : null;
     },
@@ -32,11 +60,7 @@ export const statusSpecs: readonly AdminSpec[] = [
     isAudited: () => false,
     isQuery: () => true,
     runsOn: (id, self) => id ?? self,
-    check: (node, id) => {
-      if (id === null || id === node.self) return null;
-      if (!node.isMember(id)) return notAMember(id);
-      return node.isConnected(id) ? null : unreachableFrom(id, node.self);
-    },
+    check: unaskable,
     *run(node) {
       return statusReply(node.status());
     },

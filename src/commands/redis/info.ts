@@ -116,15 +116,16 @@ function clientFields(server: ServerPort): readonly Field[] {
     if (clientType(session) === "pubsub") subscribed += 1;
     if (session.blocked) blocked += 1;
   }
-  const { agents, streams } = server.statistics();
+  const { agents, streams, links } = server.statistics();
   return [
-    ["connected_clients", connected],
+    ["connected_clients", connected + links],
     ["maxclients", server.config().get("maxclients") ?? "0"],
     ["blocked_clients", blocked],
     ["tracking_clients", server.tracking.statistics().clients],
     ["pubsub_clients", subscribed],
     ["connected_agents", agents],
     ["agent_clients", streams],
+    ["agent_links", links],
   ];
 }
 

@@ -1,6 +1,6 @@
 /** The node's side of one agent's link. A frame that breaks the protocol closes the link, and nothing else. */
 import type { Socket } from "node:net";
-import type { AgentFrame, NodeFrame, OpenFrame, StatusFrame } from "../../agent/frames.ts";
+import type { AgentFrame, Login, NodeFrame, OpenFrame, StatusFrame } from "../../agent/frames.ts";
 import {
   AGENT_FRAME_BYTES_MAX,
   decodeAgentFrame,
@@ -17,6 +17,7 @@ import { descriptorOf, readDirectly, writeDirectly } from "../../transport/direc
 import type { Connection } from "../connection.ts";
 import { OUTPUT_PAUSE_BYTES } from "../connection-output.ts";
 import type { NodeList } from "./node-list.ts";
+import { LinkedAgent } from "./linked-agent.ts";
 import type { StreamCarrier, StreamHost } from "./stream.ts";
 import { Stream } from "./stream.ts";
 import type { StreamSocket } from "./stream-socket.ts";
@@ -38,6 +39,7 @@ export class Link implements StreamCarrier {
   readonly id: number;
   readonly socket: Socket;
   readonly streams = new Map<number, Stream>();
+  readonly agent = new LinkedAgent();
   heardAtMs: Millis;
   revision: number = REVISIONS.v0_11;
   readonly #host: LinkHost;
@@ -106,6 +108,11 @@ export class Link implements StreamCarrier {
 
   loggedIn(connection: Connection): void {
     this.#isAdmitted ||= this.#host.admit(this, connection);
+    this.agent.loggedIn(connection.session.user, this.heardAtMs);
+  }
+
+  loginRefused(login: Login, { text }: ErrorReply): void {
+    this.agent.refused(login, text, this.heardAtMs);
   }
 
   closed(stream: Stream): void {
@@ -174,6 +181,10 @@ export class Link implements StreamCarrier {
     if (frame.kind === "revision") {
       this.revision = Math.min(frame.latest, LATEST_REVISION);
       return this.#lastHandle === 0;
+    }
+    if (frame.kind === "report" || frame.kind === "report-moved") {
+      this.agent.reported(frame.kind === "report" ? frame : null, this.heardAtMs);
+      return true;
     }
     if (frame.kind === "watch") {
       this.#isWatched = frame.isWatched;

@@ -1,7 +1,8 @@
 /** The links of the agents that are connected to this node. */
 import type { Socket } from "node:net";
+import type { AgentSummary, ListedAgent } from "../../admin/agents.ts";
 import type { OpenFrame, StatusFrame } from "../../agent/frames.ts";
-import { LINK_VERSION } from "../../agent/frames.ts";
+import { LINK_VERSION, REVISIONS } from "../../agent/frames.ts";
 import { formatEndpoint } from "../../base/address.ts";
 import type { Millis } from "../../base/ids.ts";
 import { LINK_IDLE_MS } from "../../base/limits.ts";
@@ -9,6 +10,7 @@ import type { ErrorReply } from "../../base/reply.ts";
 import { WarningThrottle } from "../../base/warning-throttle.ts";
 import { clusterIdOf } from "../../cluster/status/status.ts";
 import { isWord } from "../../commands/arguments.ts";
+import { agentFindings } from "../../commands/paxos/fleet.ts";
 import type { NodeCore } from "../../core/node-core.ts";
 import type { Connection } from "../connection.ts";
 import * as errors from "../error-replies.ts";
@@ -19,6 +21,7 @@ import { Heartbeats } from "./heartbeats.ts";
 import { LeaderCheck } from "./leader-check.ts";
 import type { LinkHost } from "./link.ts";
 import { Link } from "./link.ts";
+import type { UserDirectory } from "./linked-agent.ts";
 import { MessageLog } from "./message-log.ts";
 import { NodeList } from "./node-list.ts";
 import type { StreamSocket } from "./stream-socket.ts";
@@ -33,6 +36,7 @@ const BUSY_REPORTS_MAX = 10;
 export interface LinkServer {
   readonly pubsub: PubSub;
   readonly counters: Counters;
+  readonly users: UserDirectory;
   /** True while the node moves its clients away. */
   isLeaving(): boolean;
   /** Returns the total time in which the event loop has not been idle. */
@@ -78,13 +82,31 @@ export class Links {
     });
   }
 
-  /** The agents that have streams on this node, and those streams. */
-  get counts(): { readonly agents: number; readonly streams: number } {
+  /** The agents that have streams on this node, those streams, and all links. */
+  get counts(): { readonly agents: number; readonly streams: number; readonly links: number } {
     const sizes = Array.from(this.#links.values(), ({ streams }) => streams.size);
     return {
       agents: sizes.filter((size) => size > 0).length,
       streams: sizes.reduce((sum, size) => sum + size, 0),
+      links: sizes.length,
     };
+  }
+
+  /** Returns the agents that report to this node. */
+  list(): ListedAgent[] {
+    const [node, nowMs] = [this.#core.self, this.#core.clock.monotonicMs()];
+    return [...this.#links.values()].flatMap(({ id, agent, socket, streams, revision }) => {
+      const address = (socket.remoteAddress ?? "?").replace(/^::ffff:(?=\d+\.)/, "");
+      const sendsReports = revision >= REVISIONS.v0_13;
+      const seen = { nowMs, node, linkId: id, address, streams: streams.size, sendsReports };
+      return agent.listing(seen, this.#server.users) ?? [];
+    });
+  }
+
+  summary(): AgentSummary {
+    const { agents, streams } = this.counts;
+    const resumed = this.#server.counters.streamsResumed;
+    return { agents, streams, resumed, ...agentFindings(this.list(), this.#core.members.length) };
   }
 
   /** Returns the error for a link request that this port or release cannot accept, or null. */

@@ -39,6 +39,9 @@ import { StreamWaits } from "./stream-waits.ts";
 /** The `data` frames with different stamps that may wait for their commands to start. */
 const STAMPS_MAX = { loggedIn: 65_536, anonymous: 4_096 };
 
+/** How long a stream stays open after the agent's login has failed. Its client then reconnects, and so tries again. */
+const REFUSING_MS = 1_000;
+
 const NOTHING = new Uint8Array(0);
 
 export interface StreamHost extends DeadlineHost, WaitsHost {
@@ -54,6 +57,7 @@ export interface StreamCarrier extends OutboxLink {
   /** Requests a call of {@link Stream.flush} after the connections have written their output. */
   wantsFlush(stream: Stream): void;
   loggedIn(connection: Connection): void;
+  loginRefused(login: Login, error: ErrorReply): void;
   closed(stream: Stream): void;
 }
 
@@ -74,6 +78,8 @@ export class Stream implements ConnectionStream {
   readonly #id: string;
   readonly #agentLogin: Login | null;
   #ownLogin: Login | null = null;
+  /** Set if the agent's login has failed on a new stream. It is then the reply to every command. */
+  #loginError: ErrorReply | null = null;
   /** The offsets at which the stream was opened, see `OpenFrame`. */
   #opened: Pick<OpenFrame, "restart" | "answered" | "resentThrough">;
   /** The offset of the connection's first input byte. The commands that restore the state precede `restart`. */
@@ -177,13 +183,36 @@ export class Stream implements ConnectionStream {
   }
 
   /** Closes a stream that cannot be opened or restored. */
-  refuse({ text }: ErrorReply): void {
+  refuse(error: ErrorReply): void {
+    this.#closeWith(error);
+    this.#connection?.destroy();
+  }
+
+  #closeWith({ text }: ErrorReply): void {
     // The client takes the error for the reply to its next command, which must not have run elsewhere.
     const { answered, resentThrough } = this.#opened;
     if (resentThrough === 0 && this.#answered === answered)
       this.#send(Buffer.from(`-${text}\r\n`, "latin1"));
     this.#close("refused", text);
-    this.#connection?.destroy();
+  }
+
+  /** A library reports a failed login only if its whole handshake is answered. Otherwise it reconnects silently. */
+  #replayFailed(error: ErrorReply, connection: Connection): void {
+    const login = this.#agentLogin;
+    if (
+      login === null ||
+      this.#opened.resentThrough > 0 ||
+      this.#restoring?.state.commands.length !== 0
+    )
+      return this.refuse(error);
+    const { scheduler } = this.#host;
+    this.#loginError = error;
+    this.#restoring = null;
+    // Another node might accept the login, and run the rest of a refused handshake or transaction.
+    this.#isStateResumable = false;
+    this.#carrier.loginRefused(login, error);
+    scheduler.defer(() => connection.release());
+    scheduler.after(REFUSING_MS, () => connection.kill());
   }
 
   /** Ends the stream on this node without a further frame. Commands that have not started never run. */
@@ -234,6 +263,10 @@ export class Stream implements ConnectionStream {
     const offset = this.#base + session.inputBytes - connection.input.unparsedBytes;
     if (this.#waits.barrier !== null || (this.#restoring !== null && offset > this.#opened.restart))
       return connection.holdBack(() => this.dispatch(args));
+    if (this.#loginError !== null) {
+      this.current = { ...this.current, offset, isReplayed: false, command: null, kind: "plain" };
+      return connection.reply(this.#loginError, args);
+    }
     const command = lookup(args);
     const kind = moveKindOf(command, args, session);
     const isReplayed = offset <= this.#opened.answered;
@@ -304,7 +337,7 @@ export class Stream implements ConnectionStream {
     const { offset, kind, command, isReplayed } = answered as Decoded;
     if (connection === null) return;
     if (isReplayed) {
-      if (isError(reply)) this.refuse(reply);
+      if (isError(reply)) this.#replayFailed(reply, connection);
       else if (this.#restoring !== null && offset === this.#opened.restart)
         this.#finishRestoring(connection);
       return;
@@ -436,6 +469,7 @@ export class Stream implements ConnectionStream {
 
   #close(reason: CloseReason, error = ""): void {
     if (this.#isClosed) return;
+    if (this.#loginError !== null && reason !== "refused") return this.#closeWith(this.#loginError);
     // The agent must have the latest cursor, and must know if a command has tied the stream to this node.
     if (reason === "dismissed") this.#send(NOTHING);
     this.#isClosed = true;

@@ -70,6 +70,7 @@ export class FrontEnd implements NodeFrontEnd {
     this.coreOptions = {
       pinnedLevel,
       onAnswered: () => server.flush(),
+      agents: () => server.agents,
       tenantMeter: server.traffic,
       tenantDemand: () => server.traffic.report(),
       onSplit: () => {

@@ -1,0 +1,56 @@
+/** The reply to PAXOS.STATUS AGENTS, and the summary of agents in PAXOS.STATUS. All their text is printable ASCII. */
+import type { ValueOf } from "./record.ts";
+import {
+  integer,
+  list,
+  millis,
+  nullable,
+  optional,
+  record,
+  required,
+  text,
+  word,
+} from "./record.ts";
+
+export type ListedAgent = ValueOf<typeof AGENT>;
+export type AgentSummary = ValueOf<typeof AGENT_SUMMARY>;
+export type AgentFinding = ValueOf<typeof FINDING>;
+
+/** `none` means that the cluster needs a login, and that neither the agent nor its application has given one. */
+export const LOGIN_STATES = ["ok", "failed", "none"] as const;
+
+/** The node observes `address` and `login`. The other fields are the agent's claims, see `agent/self-report.ts`. */
+const AGENT = record({
+  id: required(text),
+  /** The IP address from which the agent has connected. */
+  address: text,
+  /** Empty, like `version`, for an agent before 0.13.0. */
+  host: text,
+  /** The agent's own user, or else the one as which its application has last logged in. */
+  user: text,
+  login: word<(typeof LOGIN_STATES)[number]>(),
+  version: text,
+  node: integer,
+  connections: integer,
+  /** Null for an agent before 0.13.0. */
+  usableNodes: nullable(list(integer)),
+  spareAddresses: integer,
+  problem: text,
+  problemAgeMs: millis,
+});
+
+export const AGENTS = list(AGENT);
+
+/** The number of agents that have a certain fault, and the names of the first few. */
+const FINDING = record({ count: integer, names: list(text) });
+
+export const AGENT_SUMMARY = record({
+  /** The agents that have streams on the node. A stream is one connection of an application. */
+  agents: integer,
+  streams: integer,
+  /** The streams that the node has taken over, since its start or CONFIG RESETSTAT. */
+  resumed: integer,
+  /** Each finding is absent if no agent has that fault. */
+  failedLogin: optional(FINDING),
+  oneNode: optional(FINDING),
+});

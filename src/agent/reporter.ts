@@ -1,0 +1,88 @@
+/** Keeps one node informed about this agent, so that the cluster lists each agent once. Only changes are sent. */
+import type { Millis } from "../base/ids.ts";
+import { REVISIONS } from "./frames.ts";
+import type { Link, LinkedStream } from "./link.ts";
+import type { AgentEvent, AgentPorts } from "./ports.ts";
+import type { SelfReport } from "./self-report.ts";
+
+/** The shortest interval between reports. The first one waits as long, so that the agent has all its links by then. */
+const REPORT_MS: Millis = 1_000;
+
+/** A node that has been silent for this long is not usable. */
+const SILENT_MS: Millis = 1_000;
+
+const ID_BYTES = 8;
+
+type AnyLink = Pick<Link<LinkedStream>, "status" | "revision" | "silentMs" | "send">;
+
+export interface Situation extends Pick<SelfReport, "connections" | "spareAddresses"> {
+  readonly current: AnyLink | null;
+  /** The links to the agent's own cluster. Only these may receive its login. */
+  readonly open: readonly AnyLink[];
+}
+
+export class Reporter {
+  readonly #ports: AgentPorts;
+  readonly #situation: () => Situation;
+  #id: string | null = null;
+  #problem: { readonly text: string; readonly atMs: Millis } | null = null;
+  #checkedAtMs: Millis;
+  #sent: { readonly link: AnyLink; readonly content: string } | null = null;
+
+  constructor(ports: AgentPorts, situation: () => Situation) {
+    this.#ports = ports;
+    this.#situation = situation;
+    this.#checkedAtMs = ports.clock.monotonicMs();
+  }
+
+  note(event: AgentEvent): void {
+    if (event.kind === "unusable")
+      this.noteProblem(`cannot use ${event.address}: ${event.problem}`);
+    else if (event.kind === "connection-closed")
+      this.noteProblem(`closed a connection: ${event.reason}`);
+  }
+
+  noteProblem(text: string): void {
+    this.#problem = { text, atMs: this.#ports.clock.monotonicMs() };
+  }
+
+  report(): SelfReport {
+    const ports = this.#ports;
+    const nowMs = ports.clock.monotonicMs();
+    const { current, open, connections, spareAddresses } = this.#situation();
+    const usable = open.flatMap((link) =>
+      link.status?.state === "ready" && link.silentMs(nowMs) < SILENT_MS ? link.status.node : [],
+    );
+    const { host = "", version = "" } = ports.identity ?? {};
+    return {
+      id: (this.#id ??= hexOf(ports.randomBytes(ID_BYTES))),
+      host,
+      version,
+      node: current?.status?.node ?? 0,
+      connections,
+      usableNodes: [...new Set(usable)].sort((one, other) => one - other),
+      spareAddresses,
+      problem: this.#problem?.text ?? "",
+      problemAgeMs: Math.floor(nowMs - (this.#problem?.atMs ?? nowMs)),
+    };
+  }
+
+  tick(nowMs: Millis): void {
+    if (nowMs - this.#checkedAtMs < REPORT_MS) return;
+    this.#checkedAtMs = nowMs;
+    const { current, open } = this.#situation();
+    const able = open.filter(({ revision }) => revision >= REVISIONS.v0_13);
+    const link = able.find((one) => one === current) ?? able[0];
+    if (link === undefined) return;
+    const [report, login] = [this.report(), this.#ports.login()];
+    const content = JSON.stringify([{ ...report, problemAgeMs: 0 }, this.#problem, login]);
+    if (link !== this.#sent?.link) this.#sent?.link.send({ kind: "report-moved" });
+    else if (content === this.#sent.content) return;
+    this.#sent = { link, content };
+    link.send({ kind: "report", report, login });
+  }
+}
+
+function hexOf(bytes: string): string {
+  return Array.from(bytes, (byte) => byte.charCodeAt(0).toString(16).padStart(2, "0")).join("");
+}

@@ -1,0 +1,143 @@
+/**
+ * Combines the nodes' lists of agents, and finds the agents that need an operator. Anybody who reaches a client port can
+ * pose as an agent, so a finding is only ever a warning, and never delays maintenance.
+ */
+import type { AgentFinding, AgentSummary, ListedAgent } from "../../admin/agents.ts";
+import { AGENTS } from "../../admin/agents.ts";
+import type { NodeId } from "../../base/ids.ts";
+
+/** The admin command behind PAXOS.STATUS AGENTS. */
+export const LIST_AGENTS = "paxos.list-agents";
+
+/** The most agents that a warning names: in the status, and before maintenance. */
+const NAMED_MAX = { status: 3, maintenance: 20 };
+
+export const AGENT_FAULTS = ["failedLogin", "oneNode"] as const;
+export type AgentFault = (typeof AGENT_FAULTS)[number];
+
+export const FAULT_LABELS: Readonly<Record<AgentFault, string>> = {
+  failedLogin: "cannot log in",
+  oneNode: "can use only one node",
+};
+
+export interface FleetAgent extends ListedAgent {
+  readonly faults: readonly AgentFault[];
+}
+
+export interface Fleet {
+  /** Agents with faults come first. */
+  readonly agents: readonly FleetAgent[];
+  /** The members that are down or older than 0.13.0. Their agents may be missing. */
+  readonly unlistedNodes: readonly NodeId[];
+}
+
+/** `replies` has each member's reply to PAXOS.STATUS AGENTS, or its error. */
+export function fleetOf(replies: ReadonlyMap<NodeId, unknown>): Fleet {
+  const byId = new Map<string, FleetAgent>();
+  const unlistedNodes: NodeId[] = [];
+  for (const [node, reply] of replies) {
+    const listed = AGENTS.decode(reply);
+    if (listed === undefined) unlistedNodes.push(node);
+    for (const agent of listed ?? []) {
+      if (byId.get(agent.id)?.login === "ok") continue;
+      const faults = AGENT_FAULTS.filter((fault) => hasFault(agent, fault, replies.size));
+      byId.set(agent.id, { ...agent, faults });
+    }
+  }
+  const keyOf = ({ host, address, user, id }: ListedAgent): string =>
+    `${host} ${address} ${user} ${id}`;
+  const agents = Array.from(byId.values(), (agent) => ({ agent, key: keyOf(agent) }))
+    .sort((a, b) => b.agent.faults.length - a.agent.faults.length || (a.key < b.key ? -1 : 1))
+    .map(({ agent }) => agent);
+  return { agents, unlistedNodes };
+}
+
+function hasFault(
+  { login, usableNodes }: ListedAgent,
+  fault: AgentFault,
+  members: number,
+): boolean {
+  return fault === "failedLogin" ? login === "failed" : members > 1 && usableNodes?.length === 1;
+}
+
+/** Summarises the faults of one node's agents. */
+export function agentFindings(
+  agents: readonly ListedAgent[],
+  members: number,
+): Pick<AgentSummary, AgentFault> {
+  const findings: { [Fault in AgentFault]?: AgentFinding } = {};
+  for (const fault of AGENT_FAULTS) {
+    const faulty = agents.filter((agent) => hasFault(agent, fault, members));
+    if (faulty.length > 0) findings[fault] = findingOf(faulty, NAMED_MAX.status);
+  }
+  return findings;
+}
+
+/** Returns one sentence for each fault that the nodes report. */
+export function agentWarnings(nodes: readonly { readonly agents?: AgentSummary }[]): string[] {
+  return AGENT_FAULTS.flatMap((fault) => agentWarning(nodes, fault) ?? []);
+}
+
+export function agentWarning(
+  nodes: readonly { readonly agents?: AgentSummary }[],
+  fault: AgentFault,
+): string | null {
+  const findings = nodes.flatMap(({ agents }) => agents?.[fault] ?? []);
+  const count = findings.reduce((sum, finding) => sum + finding.count, 0);
+  const names = findings.flatMap((finding) => finding.names).slice(0, NAMED_MAX.status);
+  return count === 0
+    ? null
+    : `${describe({ count, names }, FAULT_LABELS[fault])}; see paxlock agents`;
+}
+
+/** Names the agents that would have no node without the running nodes `leaving`, and says what could not be checked. */
+export function strandingWarnings(
+  { agents, unlistedNodes }: Fleet,
+  leaving: readonly NodeId[],
+): string[] {
+  const isLeaving = (node: NodeId): boolean => leaving.includes(node);
+  const cutOff = agents.filter(({ node, usableNodes }) =>
+    [node, ...(usableNodes ?? [])].every(isLeaving),
+  );
+  const warning = (those: readonly ListedAgent[], what: string): string[] =>
+    those.length === 0 ? [] : [describe(findingOf(those, NAMED_MAX.maintenance), what)];
+  return [
+    ...warning(
+      cutOff.filter(
+        ({ usableNodes, spareAddresses }) => usableNodes !== null && spareAddresses === 0,
+      ),
+      "would be left without a usable node",
+    ),
+    ...warning(
+      cutOff.filter(({ spareAddresses }) => spareAddresses > 0),
+      "would depend on addresses that are not in use now",
+    ),
+    ...warning(
+      cutOff.filter(({ usableNodes }) => usableNodes === null),
+      "before version 0.13.0 could not be checked for another usable node",
+    ),
+    ...unlistedNodes.filter(isLeaving).map(unlistedWarning),
+  ];
+}
+
+export function unlistedWarning(node: NodeId): string {
+  return `the agents of node ${node} are unknown: it did not reply, or runs a version before 0.13.0`;
+}
+
+/** Agents with a valid login are named first, so that others cannot crowd them out. */
+function findingOf(agents: readonly ListedAgent[], namesMax: number): AgentFinding {
+  const rank = ({ login }: ListedAgent): number => Number(login !== "ok");
+  const names = [...agents]
+    .sort((one, other) => rank(one) - rank(other))
+    .slice(0, namesMax)
+    .map(({ user, host, address }) => {
+      const place = host === "" ? address : `${host} (${address})`;
+      return user === "" ? place : `${user} on ${place}`;
+    });
+  return { count: agents.length, names };
+}
+
+function describe({ count, names }: AgentFinding, what: string): string {
+  const more = count > names.length ? ` and ${count - names.length} more` : "";
+  return `${count} ${count === 1 ? "agent" : "agents"} ${what}: ${names.join(", ")}${more}`;
+}

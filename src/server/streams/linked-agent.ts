@@ -1,0 +1,123 @@
+/** What this node knows about the agent at the other end of one link. It is forgotten when the link closes. */
+import { createHash } from "node:crypto";
+import type { ListedAgent } from "../../admin/agents.ts";
+import type { Login, ReportFrame } from "../../agent/frames.ts";
+import type { SelfReport } from "../../agent/self-report.ts";
+import { printable, REPORT_TEXT_MAX } from "../../agent/self-report.ts";
+import type { Millis, NodeId } from "../../base/ids.ts";
+import { findUser, needsLogin } from "../../commands/access/acl-user.ts";
+import { WRONG_PASS } from "../../commands/error-replies.ts";
+import type { ServerPort } from "../../commands/server-port.ts";
+
+/** A refused login counts for this long, unless a later one succeeds or the agent reports another. */
+const REFUSAL_MS: Millis = 60_000;
+
+export type UserDirectory = Pick<ServerPort, "user" | "password">;
+
+/** What the node itself observes. */
+export interface Observation {
+  readonly nowMs: Millis;
+  readonly node: NodeId;
+  readonly linkId: number;
+  readonly address: string;
+  readonly streams: number;
+  /** False for an agent before 0.13.0, which is listed where it has streams. */
+  readonly sendsReports: boolean;
+}
+
+export class LinkedAgent {
+  #reported: (ReportFrame & { readonly atMs: Millis }) | null = null;
+  /** The latest login of a stream. `error` is set if it was the agent's own, and was refused. */
+  #attempt: { readonly user: string; readonly error: string | null; readonly atMs: Millis } | null =
+    null;
+  /** The verdict on the reported login, and what it depends on. It saves hashing every password for every status. */
+  #verdict: { readonly inputs: readonly unknown[]; readonly isValid: boolean } | null = null;
+
+  /** `frame` is null if the agent now reports to another node. */
+  reported(frame: ReportFrame | null, atMs: Millis): void {
+    const before = this.#reported?.login ?? null;
+    if (before !== null && before.password !== frame?.login?.password) this.#attempt = null;
+    this.#reported = frame && { ...frame, atMs };
+  }
+
+  loggedIn(user: string, atMs: Millis): void {
+    this.#attempt = { user, error: null, atMs };
+  }
+
+  refused(login: Login, error: string, atMs: Millis): void {
+    this.#attempt = {
+      user: nameOfRefused(login),
+      error: printable(error, REPORT_TEXT_MAX.problem),
+      atMs,
+    };
+  }
+
+  /** Returns null if this is not the link by which the agent is listed. */
+  listing(seen: Observation, users: UserDirectory): ListedAgent | null {
+    const { nowMs, address } = seen;
+    if (this.#attempt?.error && nowMs - this.#attempt.atMs > REFUSAL_MS) this.#attempt = null;
+    const [reported, attempt] = [this.#reported, this.#attempt];
+    if (reported === null && (seen.sendsReports || (seen.streams === 0 && !attempt?.error)))
+      return null;
+    const about =
+      reported === null ? unreported(seen) : aged(reported.report, nowMs - reported.atMs);
+    const failed = (user: string, problem: string, problemAgeMs: Millis): ListedAgent => ({
+      ...about,
+      address,
+      user,
+      login: "failed",
+      problem,
+      problemAgeMs,
+    });
+    if (attempt?.error) return failed(attempt.user, attempt.error, nowMs - attempt.atMs);
+    const login = reported?.login ?? null;
+    // Open connections keep working with a revoked password, but the next move would close them.
+    if (login !== null && !this.#isValid(login, users))
+      return failed(nameOfRefused(login), WRONG_PASS.text, 0);
+    const user = login?.user ?? attempt?.user;
+    const isAnonymous = user === undefined && needsLogin({ authenticated: false }, users);
+    return { ...about, address, user: printable(user ?? ""), login: isAnonymous ? "none" : "ok" };
+  }
+
+  /** The agent never learns the result, so a report cannot be used to guess passwords. */
+  #isValid(login: Login, users: UserDirectory): boolean {
+    const user = findUser(login.user, users);
+    const inputs = [login, user, users.password()];
+    if (this.#verdict?.inputs.every((input, index) => input === inputs[index]) !== true) {
+      const isValid = user?.accepts(login.password, { ...users, sha256 }) === true;
+      this.#verdict = { inputs, isValid };
+    }
+    return this.#verdict.isValid;
+  }
+}
+
+/** Without a password, the name may be a misplaced password. */
+function nameOfRefused({ user, password }: Login): string {
+  return password === "" ? "(redacted)" : printable(user);
+}
+
+function aged(report: SelfReport, ms: Millis): SelfReport {
+  return report.problem === "" ? report : { ...report, problemAgeMs: report.problemAgeMs + ms };
+}
+
+function unreported({
+  node,
+  linkId,
+  streams,
+}: Observation): Omit<ListedAgent, "address" | "user" | "login"> {
+  return {
+    id: `${node}-${linkId}`,
+    host: "",
+    version: "",
+    node,
+    connections: streams,
+    usableNodes: null,
+    spareAddresses: 0,
+    problem: "",
+    problemAgeMs: 0,
+  };
+}
+
+function sha256(text: string): string {
+  return createHash("sha256").update(text, "latin1").digest("hex");
+}
