@@ -33,6 +33,8 @@ export interface Session {
   authenticated: boolean;
   /** Called after each successful login. */
   readonly onLogin?: ((user: string, password: string) => void) | null;
+  /** The database of the tenant whose user has last failed to log in, or 0. The error counts for that tenant. */
+  refusedLoginDb?: number;
   /** The user's permissions, or null if the user is unrestricted. */
   access: SessionAccess | null;
   noEvict: boolean;

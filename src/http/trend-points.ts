@@ -3,12 +3,19 @@
 export const TREND_INTERVAL_MS = 5_000;
 export const TREND_KEPT_MS = 3_600_000;
 
+export interface NamedErrorRate {
+  readonly code: string;
+  readonly tenant: string | null;
+  readonly perSecond: number;
+}
+
 export interface ClusterPoint {
   readonly timeMs: number;
   readonly members: number;
   readonly nodes: number;
   readonly commandsPerSecond: number;
   readonly errorsPerSecond: number;
+  readonly topErrors: readonly NamedErrorRate[];
   readonly connections: number;
   readonly keys: number;
   readonly waiters: number;

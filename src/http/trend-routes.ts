@@ -7,8 +7,9 @@ import type { ServerPort } from "../commands/server-port.ts";
 import { lookup } from "../commands/table.ts";
 import * as answers from "./answers.ts";
 import { STARTING } from "./command-client.ts";
-import { permissionProblem, userOf } from "./login.ts";
+import { permissionProblem, seesAllTenants, userOf } from "./login.ts";
 import { ProblemError, problemOf } from "./problem.ts";
+import type { ClusterPoint } from "./trend-points.ts";
 import type { Trends } from "./trends.ts";
 
 interface Route {
@@ -70,8 +71,13 @@ function pointsFor(
       ? problemOf(notForTenants(spec.name))
       : permissionProblem(request, { spec, args }, server);
   if (problem !== null) throw new ProblemError(problem);
-  if (tenant === undefined) return trends.cluster;
+  if (tenant === undefined)
+    return seesAllTenants(request, server) ? trends.cluster : trends.cluster.map(withoutTenants);
   const record = server.tenants.records().find(([name]) => name === tenant)?.[1];
   if (record !== undefined) return trends.ofTenant(record);
   throw new ProblemError({ status: 404, code: "NOTENANT", detail: `there is no tenant ${tenant}` });
+}
+
+function withoutTenants(point: ClusterPoint): ClusterPoint {
+  return { ...point, topErrors: point.topErrors.map((error) => ({ ...error, tenant: null })) };
 }

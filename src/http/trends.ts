@@ -5,7 +5,14 @@ import type { NodeActivity } from "../cluster/status/activity.ts";
 import type { ServerPort } from "../commands/server-port.ts";
 import { totalKeys } from "../commands/statistics.ts";
 import { databaseOf, type TenantRecord } from "../machine/tenants.ts";
-import { TREND_KEPT_MS, type ClusterPoint, type TenantPoint } from "./trend-points.ts";
+import {
+  TREND_KEPT_MS,
+  type ClusterPoint,
+  type NamedErrorRate,
+  type TenantPoint,
+} from "./trend-points.ts";
+
+const TOP_ERRORS_MAX = 5;
 
 export interface TrendSource {
   readonly server: ServerPort;
@@ -35,7 +42,9 @@ export class Trends {
     let keys = totalKeys(server.groupStatistics());
     const known = this.#tenants;
     this.#tenants = new Map();
-    for (const [, record] of server.tenants.records()) {
+    const names = new Map<number, string>();
+    for (const [name, record] of server.tenants.records()) {
+      names.set(databaseOf(record), name);
       const { rate, locks, waiters, bytes } = server.tenants.usage(databaseOf(record));
       const points = known.get(record.get("id")) ?? [];
       append(points, { timeMs, rate: Math.round(rate), locks, waiters, bytes });
@@ -49,7 +58,7 @@ export class Trends {
       keys,
       waiters,
       members: server.nodes(),
-      ...combine(this.#previous, current),
+      ...combine(this.#previous, current, names),
     });
     this.#previous = current;
   }
@@ -66,6 +75,7 @@ function append<Point extends { readonly timeMs: number }>(points: Point[], poin
 function combine(
   previous: ReadonlyMap<NodeId, NodeActivity>,
   current: ReadonlyMap<NodeId, NodeActivity>,
+  tenantNames: ReadonlyMap<number, string>,
 ): Omit<ClusterPoint, "timeMs" | "keys" | "waiters" | "members"> {
   const totals = {
     nodes: 0,
@@ -75,6 +85,7 @@ function combine(
     stateBytes: 0,
   };
   const [acquires, waits] = [noDurations(), noDurations()];
+  const errors = new Map<string, NamedErrorRate>();
   for (const [node, after] of current) {
     const before = previous.get(node);
     if (before?.boot !== after.boot || after.atMs <= before.atMs) continue;
@@ -85,6 +96,11 @@ function combine(
     totals.nodes += 1;
     totals.commandsPerSecond += rate("commands");
     totals.errorsPerSecond += rate("errors");
+    for (const { code, db, perSecond } of after.topErrors ?? []) {
+      const key = `${code} ${db}`;
+      const sum = perSecond + (errors.get(key)?.perSecond ?? 0);
+      errors.set(key, { code, tenant: tenantNames.get(db) ?? null, perSecond: sum });
+    }
     totals.connections += after.connections;
     totals.stateBytes = Math.max(totals.stateBytes, after.stateBytes);
     addIncrease(acquires, before.acquireTimes, after.acquireTimes);
@@ -92,6 +108,9 @@ function combine(
   }
   return {
     ...totals,
+    topErrors: [...errors.values()]
+      .sort((one, other) => other.perSecond - one.perSecond)
+      .slice(0, TOP_ERRORS_MAX),
     acquireP50Ms: quantileMs(acquires, 0.5),
     acquireP99Ms: quantileMs(acquires, 0.99),
     waitP50Ms: quantileMs(waits, 0.5),

@@ -163,7 +163,8 @@ export async function serveClients(parts: ServingParts): Promise<void> {
   core.activity.clientCounts = () => ({
     commands: server.counters.commandsProcessed,
     errors: server.counters.errorReplies,
-    connections: [...server.connections()].length,
+    topErrors: server.counters.recentErrors.rates(core.clock.monotonicMs()),
+    connections: [...server.connections()].length + (server.agents?.counts.links ?? 0),
   });
   http?.serve({
     activity: () => core.activity.ofMembers(),

@@ -2,6 +2,7 @@
 import type { Socket } from "node:net";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
+import type { Session } from "../commands/session.ts";
 import type { RequestDecoder } from "../resp/decoder.ts";
 import { ReplyWriter } from "../resp/encoder.ts";
 import { descriptorOf, writeDirectly } from "../transport/direct-io.ts";
@@ -49,6 +50,7 @@ export class ConnectionOutput<Owner> {
   readonly #owner: Owner;
   readonly #host: OutputHost<Owner>;
   readonly #socket: Socket;
+  readonly #session: Session;
   readonly #descriptor: number;
   readonly #decoder: Pick<RequestDecoder, "bufferedBytes">;
   /** The monotonic time at which the unsent output exceeded the soft limit. */
@@ -59,12 +61,14 @@ export class ConnectionOutput<Owner> {
     parts: {
       readonly host: OutputHost<Owner>;
       readonly socket: Socket;
+      readonly session: Session;
       readonly decoder: Pick<RequestDecoder, "bufferedBytes">;
     },
   ) {
     this.#owner = owner;
     this.#host = parts.host;
     this.#socket = parts.socket;
+    this.#session = parts.session;
     this.#descriptor = descriptorOf(parts.socket);
     this.#decoder = parts.decoder;
   }
@@ -158,7 +162,7 @@ export class ConnectionOutput<Owner> {
   /** Counts an error, and adapts it to a client that uses TLS. Returns other replies unchanged. */
   #forClient(reply: Reply): Reply {
     if (!isError(reply)) return reply;
-    this.#host.counters.errorReplies += 1;
+    this.#host.counters.countError(reply, this.#session);
     return ("encrypted" in this.#socket ? this.#host.tlsError?.(reply) : undefined) ?? reply;
   }
 }

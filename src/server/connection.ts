@@ -92,7 +92,7 @@ export class Connection implements ReplyOwner, Subscriber {
     this.session = session;
     this.#host = host;
     this.#decoder = decoder;
-    const output = new ConnectionOutput<Connection>(this, { host, socket, decoder });
+    const output = new ConnectionOutput<Connection>(this, { host, socket, decoder, session });
     const lifecycle = new ConnectionLifecycle(this, { host, socket, output });
     this.#output = output;
     this.lifecycle = lifecycle;
@@ -362,7 +362,8 @@ export class Connection implements ReplyOwner, Subscriber {
     }
     if (wasBlocked) this.input.unblock();
     pending.reply = sendable(pending.reply);
-    if (pending.silent && isError(pending.reply)) this.#host.counters.errorReplies += 1;
+    if (pending.silent && isError(pending.reply))
+      this.#host.counters.countError(pending.reply, this.session);
     const nowMs = this.#host.nowMs();
     if (!wasBlocked && nowMs - pending.startedAtMs > RATE_BURST_MS)
       this.#host.paused(nowMs - pending.startedAtMs);

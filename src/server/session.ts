@@ -31,6 +31,7 @@ export class ClientSession implements Session {
   libraryVersion = "";
   user = "default";
   authenticated: boolean;
+  refusedLoginDb = 0;
   onLogin: ((user: string, password: string) => void) | null = null;
   access: SessionAccess | null = null;
   noEvict = false;

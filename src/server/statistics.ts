@@ -1,4 +1,10 @@
 /** The RESP server's counters, since startup or the last CONFIG RESETSTAT. */
+import type { ErrorReply } from "../base/reply.ts";
+import { WRONG_PASS } from "../commands/error-replies.ts";
+import type { Session } from "../commands/session.ts";
+import { tenantOf } from "../machine/namespace.ts";
+import { RecentErrors } from "./recent-errors.ts";
+
 export class Counters {
   connectionsReceived = 0;
   connectionsRejected = 0;
@@ -7,6 +13,12 @@ export class Counters {
   outputBytes = 0;
   errorReplies = 0;
   streamsResumed = 0;
+  readonly recentErrors = new RecentErrors();
+
+  countError(error: ErrorReply, { db, refusedLoginDb = 0 }: Session): void {
+    this.errorReplies += 1;
+    this.recentErrors.add(error.text, error === WRONG_PASS ? refusedLoginDb : tenantOf(db));
+  }
 
   reset(): void {
     this.connectionsReceived = 0;

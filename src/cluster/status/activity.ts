@@ -7,9 +7,18 @@ import type { Millis, NodeId } from "../../base/ids.ts";
 import { AcquireTimer } from "../../router/acquire-timer.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 
+export interface ErrorRate {
+  readonly code: string;
+  /** The database of the clients' tenant, or 0. */
+  readonly db: number;
+  readonly perSecond: number;
+}
+
 export interface ClientCounts {
   readonly commands: number;
   readonly errors: number;
+  /** The most frequent errors of the last seconds. Absent before version 0.13.0. */
+  readonly topErrors?: readonly ErrorRate[];
   readonly connections: number;
 }
 

@@ -58,6 +58,7 @@ function logIn(
       session,
       server,
     );
+    session.refusedLoginDb = findUser(name, server)?.tenant?.db ?? 0;
     return errors.WRONG_PASS;
   };
   const known = findUser(name, server);

@@ -8,15 +8,19 @@ import {
 } from "../../trend-points.ts";
 import { get } from "../api.ts";
 import type { Context } from "../context.ts";
-import { bytes, latency } from "../model/format.ts";
+import { bytes, clock, count, latency } from "../model/format.ts";
 import { RESOURCES } from "../model/problems.ts";
+import { topErrors } from "../model/top-errors.ts";
 import { Card } from "../parts/card.tsx";
 import { Chart, type Point } from "../parts/chart.tsx";
 import { Segments } from "../parts/segments.tsx";
+import { Table } from "../parts/table.tsx";
 import { usePoll, type Polled } from "../poll.ts";
 import { changeParams } from "../route.ts";
 
 type Props = { readonly context: Context };
+
+type Series = Exclude<keyof ClusterPoint, "topErrors">;
 
 const RANGES_MS = new Map([
   ["5m", 300_000],
@@ -62,7 +66,7 @@ export function ClusterActivity({ context }: Props): VNode {
   return (
     <Card title="Cluster activity" {...useTrends<ClusterPoint>("v1/trends", context)}>
       {(points) => {
-        const of = (name: keyof ClusterPoint, median?: keyof ClusterPoint): Point[] =>
+        const of = (name: Series, median?: Series): Point[] =>
           points.map((point) => [
             point.timeMs,
             point[name],
@@ -103,10 +107,35 @@ export function ClusterActivity({ context }: Props): VNode {
                 limit={points.at(-1)?.members ?? 0}
               />
             </div>
+            <Errors points={points} />
           </>
         );
       }}
     </Card>
+  );
+}
+
+/** Names the errors that the chart "Errors per second" counts. */
+function Errors({ points }: { readonly points: readonly ClusterPoint[] }): VNode | null {
+  const rows = topErrors(points);
+  if (rows.length === 0) return null;
+  return (
+    <Table
+      rows={rows}
+      id={({ code, tenant }) => `${code} ${tenant ?? ""}`}
+      empty=""
+      columns={[
+        { title: "Error", kind: "name", cell: ({ code }) => <span class="text">{code}</span> },
+        { title: "Tenant", cell: ({ tenant }) => tenant ?? "–" },
+        {
+          title: "Peak per second",
+          kind: "number",
+          cell: ({ perSecond }) =>
+            perSecond < 10 ? perSecond.toFixed(1) : count(Math.round(perSecond)),
+        },
+        { title: "Last seen", kind: "number", cell: ({ lastMs }) => clock(lastMs) },
+      ]}
+    />
   );
 }
 

@@ -1,0 +1,30 @@
+/** The rates of errors by code and tenant. */
+import * as assert from "uvu/assert";
+import { RecentErrors } from "../../src/server/recent-errors.ts";
+import { suite } from "../support/suite.ts";
+
+suite("server/recent-errors", (test) => {
+  test("errors are counted by code and tenant, for one window", () => {
+    const errors = new RecentErrors();
+    errors.rates(0);
+    for (const db of [0, 300, 300]) errors.add("QUOTA too many locks", db);
+    const rates = [
+      { code: "QUOTA", db: 300, perSecond: 0.4 },
+      { code: "QUOTA", db: 0, perSecond: 0.2 },
+    ];
+    assert.equal(
+      [1_000, 5_000, 9_000, 10_000].map((ms) => errors.rates(ms)),
+      [[], rates, rates, []],
+    );
+  });
+
+  test("a script's own texts and surplus codes count as ERR", () => {
+    const errors = new RecentErrors();
+    errors.rates(0);
+    for (const text of ["secret value", "<B> x", "A".repeat(25)]) errors.add(text, 300);
+    for (const letter of "AB")
+      for (let size = 1; size <= 19; size += 1) errors.add(letter.repeat(size), 300);
+    const rates = errors.rates(5_000);
+    assert.equal([rates.length, rates[0]], [5, { code: "ERR", db: 300, perSecond: 2 }]);
+  });
+});
