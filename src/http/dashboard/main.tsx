@@ -8,6 +8,7 @@ import { useDashboard, type Context } from "./context.ts";
 import { brief, plural, ZONE } from "./model/format.ts";
 import { Card } from "./parts/card.tsx";
 import { href, useRoute } from "./route.ts";
+import { AgentsPage } from "./views/agents.tsx";
 import { ClusterPage } from "./views/cluster.tsx";
 import { LockPage } from "./views/lock.tsx";
 import { LocksPage } from "./views/locks.tsx";
@@ -18,6 +19,7 @@ const VIEWS = [
   { name: "", title: "Overview", Page: OverviewPage },
   { name: "locks", title: "Locks", Page: LocksPage },
   { name: "cluster", title: "Cluster", Page: ClusterPage },
+  { name: "agents", title: "Agents", Page: AgentsPage },
   { name: "tenants", title: "Tenants", Page: TenantsPage },
 ] as const;
 
@@ -25,7 +27,7 @@ function App(): VNode {
   const route = useRoute();
   const context = useDashboard(route);
   const { me, cluster, tenant, isConfined } = context;
-  const views = VIEWS.filter(({ name }) => !isConfined || name !== "cluster");
+  const views = VIEWS.filter(({ name }) => !isConfined || !["cluster", "agents"].includes(name));
   const isLock = route.view === "lock";
   const view = views.find(({ name }) => name === (isLock ? "locks" : route.view)) ?? VIEWS[0];
   const Page = isLock ? LockPage : view.Page;

@@ -123,6 +123,7 @@ await withStage(async (stage) => {
         namesake: "#/lock?key=mail:0",
         locks: "#/locks",
         cluster: "#/cluster",
+        agents: "#/agents",
         tenants: "#/tenants",
         tenant: "#/?tenant=search",
       };

@@ -2,6 +2,7 @@
 import type { HistoryAnswer } from "../../../base/history-query.ts";
 import type { HistoryStatus } from "../../../base/history-sink.ts";
 import type { ClusterView } from "../../../commands/paxos/cluster-view.ts";
+import { AGENT_FAULTS, agentWarning, agentWarnings } from "../../../commands/paxos/fleet.ts";
 import { restoreWarnings } from "../../../commands/paxos/restore-status.ts";
 import { toleranceOf } from "../../../commands/paxos/tolerance.ts";
 import { bytes, clock, count, day, duration, plural, sentence } from "./format.ts";
@@ -19,7 +20,7 @@ export interface Problem {
   /** Set if the latest refresh did not find the problem. */
   readonly endedMs?: number;
   /** The view that has the details. */
-  readonly view?: "cluster" | "tenants";
+  readonly view?: "cluster" | "agents" | "tenants";
 }
 
 export const RESOURCES = [
@@ -61,17 +62,28 @@ export function clusterProblems(cluster: ClusterView, atMs = Date.now()): Proble
     });
   // A recovery is planned, so `paxlock status` only warns. Clients get no locks meanwhile.
   const recovery = restoreWarnings(cluster.nodes);
+  const listedApart = [...recovery, ...agentWarnings(cluster.nodes)];
   return [
     ...each("critical", [...cluster.problems, ...recovery]),
     ...toleranceProblems(cluster),
     ...each(
       "warning",
-      cluster.warnings.filter((text) => !recovery.includes(text)),
+      cluster.warnings.filter((text) => !listedApart.includes(text)),
     ),
+    ...agentProblems(cluster),
     ...failingSinks(cluster),
     ...each("notice", cluster.changes),
     ...each("notice", cluster.mixed ? ["the nodes run different versions"] : []),
   ];
+}
+
+function agentProblems({ nodes }: ClusterView): Problem[] {
+  return AGENT_FAULTS.flatMap((fault): Problem[] => {
+    const text = agentWarning(nodes, fault);
+    return text === null
+      ? []
+      : [{ id: `agents ${fault}`, severity: "warning", text, view: "agents" }];
+  });
 }
 
 /** Reports each failing history sink with the affected nodes. Any node may export, so a sink can fail on only some. */
