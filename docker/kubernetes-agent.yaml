@@ -30,6 +30,9 @@ spec:
             - --address=rediss://paxlock-2.paxlock-nodes.default.svc:6379
             - --address=rediss://paxlock-3.paxlock-nodes.default.svc:6379
             - --user=billing
+            - --metrics-address=:9121
+          ports:
+            - { name: agent-metrics, containerPort: 9121 }
           env:
             - { name: PAXLOCK_BIND, value: 127.0.0.1 }
             - { name: PAXLOCK_PORT, value: "6379" }
@@ -37,10 +40,10 @@ spec:
             - { name: PAXLOCK_REQUIREPASS_FILE, value: /etc/paxlock-agent/password }
           # The application starts once this succeeds. Add no liveness probe: a restart closes every connection.
           startupProbe:
-            exec: { command: [paxlock, agent, --ready, --wait=3s] }
+            httpGet: { path: /readyz, port: 9121 }
             periodSeconds: 1
-            timeoutSeconds: 10
-            failureThreshold: 100
+            timeoutSeconds: 3
+            failureThreshold: 400
           resources:
             requests: { cpu: 100m, memory: 128Mi }
             limits: { memory: 256Mi }

@@ -52,6 +52,8 @@ export function loadNodeConfiguration(argv: readonly string[]): Configuration {
       `${configFile} sets ${name}, which a node does not support and cannot safely ignore; remove it, or give it to paxlock agent`,
     );
   }
+  if (client.metricsAddress !== undefined)
+    throw new UsageError(`${configFile} sets metrics-address, which is for agents; use http-port`);
   if (history.some(needsLauncher)) {
     throw new UsageError(
       "--history embedded works only with paxlock local (for one node, add --nodes 1); otherwise give a postgres:// URL",

@@ -9,6 +9,8 @@ export interface ClientDefaults {
   /** The defaults of the agent's `--unixsocket` and `--allow-remote`. */
   readonly unixSocket?: string;
   readonly allowsRemote?: boolean;
+  /** The default of the agent's `--metrics-address`. */
+  readonly metricsAddress?: string;
 }
 
 export const NO_CLIENT_DEFAULTS: ClientDefaults = { address: "", user: "" };
@@ -30,6 +32,7 @@ export const DIRECTIVE_NAMES: readonly string[] = [
   "paths-relative-to",
   "unixsocket",
   "allow-remote",
+  "metrics-address",
 ];
 
 const PATH_BASES: readonly string[] = ["config-file", "working-directory"];
@@ -60,12 +63,14 @@ export function takeDirectives(lines: readonly FileLine[]): FileDirectives {
     }
     found.set(name, value);
   }
+  const metricsAddress = found.get("metrics-address");
   const unixSocket = found.get("unixsocket");
   return {
     ok: true,
     client: {
       address: found.get("address") ?? "",
       user: found.get("user") ?? "",
+      ...(metricsAddress !== undefined && { metricsAddress }),
       ...(unixSocket !== undefined && { unixSocket }),
       ...(found.get("allow-remote")?.toLowerCase() === "yes" && { allowsRemote: true }),
     },

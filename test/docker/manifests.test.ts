@@ -203,10 +203,7 @@ suite(
       const sidecar = present(pod?.initContainers?.[0], "there is a sidecar");
       const [command, ...args] = sidecar.args ?? [];
       const { own, serve } = splitOptions(args, AGENT_COMMAND);
-      const probe = splitOptions(
-        sidecar.startupProbe?.exec?.command?.slice(2) ?? [],
-        AGENT_COMMAND,
-      );
+      const probe = sidecar.startupProbe?.httpGet;
       const { bind, port, tlsFiles, passwordSource } = configurationOf(
         podVariables("billing", {}, sidecar),
       );
@@ -220,7 +217,10 @@ suite(
           ({ address }) => `rediss://${address.split(":")[0]}.default.svc:${nodes.tlsPort}`,
         ),
       );
-      assert.equal([probe.own.has("ready"), probe.serve, serve], [true, [], []]);
+      assert.equal(
+        [probe?.path, `:${probe?.port}`, serve],
+        ["/readyz", own.get("metrics-address"), []],
+      );
       assert.is(pod?.containers[0]?.env?.[0]?.value, `redis://localhost:${port}`);
       for (const path of [tlsFiles.ca, passwordSource])
         assert.ok(path.startsWith(`${mount?.mountPath}/`), path);

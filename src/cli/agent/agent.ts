@@ -1,5 +1,6 @@
 /** `paxlock agent`: runs the agent of `src/agent` as a process. It must load none of the server's code. */
 import type { Socket } from "node:net";
+import { hostname } from "node:os";
 import { Agent } from "../../agent/agent.ts";
 import type { Pipe, PipeEvents } from "../../agent/ports.ts";
 import { parseEndpoint } from "../../base/address.ts";
@@ -24,6 +25,7 @@ import { serveSocket } from "./application-socket.ts";
 import { entranceOf, refuseRemote, type Entrance } from "./entrance.ts";
 import { checkInstall } from "./install-check.ts";
 import { Listeners } from "./listeners.ts";
+import type { Monitor } from "./monitor.ts";
 import { awaitAgent } from "./readiness.ts";
 import { Settings } from "./settings.ts";
 
@@ -54,12 +56,19 @@ export async function agent(argv: readonly string[]): Promise<void> {
   const terminal = process.stdout.isTTY;
   const log = createLog({ format, level, terminal, sink: streamSink(process.stdout) });
   for (const warning of warnings) log.warn(warning);
-  await new AgentProcess(settings, log).start(entrance);
+  const metricsAddress = own.get("metrics-address") ?? settings.configuration.client.metricsAddress;
+  let monitor: Monitor | null = null;
+  if (metricsAddress !== undefined) {
+    monitor = new (await import("./monitor.ts")).Monitor();
+    await monitor.listen(metricsAddress);
+  }
+  await new AgentProcess(settings, log, monitor).start(entrance);
 }
 
 class AgentProcess {
   readonly #settings: Settings;
   readonly #log: Logger;
+  readonly #monitor: Monitor | null;
   readonly #listeners = new Listeners();
   #agent: Agent | null = null;
   /** The node in use, and whether a node has judged the present login. */
@@ -67,7 +76,8 @@ class AgentProcess {
   #isLoginChecked = false;
   #isStopping = false;
 
-  constructor(settings: Settings, log: Logger) {
+  constructor(settings: Settings, log: Logger, monitor: Monitor | null) {
+    this.#monitor = monitor;
     this.#settings = settings;
     this.#log = log;
   }
@@ -86,15 +96,18 @@ class AgentProcess {
     const { addresses: nodes } = this.#settings.access;
     this.#agent = new Agent(nodes, {
       ...SYSTEM_PORTS,
+      identity: { host: hostname(), version: VERSION },
       dial: (address, receiver) => this.#dial(address, receiver),
       login: () => this.#settings.access.login,
       report: (event) => {
         events.report(event);
+        this.#monitor?.note(event);
         if (event.kind !== "moved" && event.kind !== "relaying") return;
         this.#node = event.kind === "moved" ? event.to : event.address;
         void this.#checkLogin();
       },
     });
+    if (this.#monitor !== null) this.#monitor.agent = this.#agent;
     this.#settings.watch((problem) => {
       if (problem !== null) return log.error(`keeping the earlier settings: ${problem}`);
       log.info("reloaded the password and the certificates");
@@ -139,6 +152,7 @@ class AgentProcess {
   #stop(cause: string): void {
     if (this.#isStopping) return this.#agent?.destroy();
     this.#isStopping = true;
+    if (this.#monitor !== null) this.#monitor.agent = null;
     this.#log.info({ cause }, "stopping after the outstanding replies");
     this.#listeners.close();
     const limit = setTimeout(() => {
