@@ -74,7 +74,7 @@ export const USAGE = `npm run bench -- [redis|memory|micro|cost|agent|moves|back
   micro          parts alone: bench/micro/*.ts
   cost [commit]  function calls, allocations, system calls and CPU time per lock/unlock pair,
                  compared with a commit (default: the last release); about 5 minutes
-  agent          the pauses and costs of paxlock agent; about 4 minutes
+  agent          the pauses and costs of paxlock agent; about 6 minutes
   moves          what 2,000 workers notice while half of all hash slots move, and back
   backup         backup and restore of a million locks, and the latency that a backup adds
   scale          throughput of six and nine nodes relative to three; about 9 minutes

@@ -2,6 +2,7 @@
 import { show, type LoadRow } from "../report.ts";
 import { measureCpu, measureOverhead, measureSaturation } from "./costs.ts";
 import { measurePauses, measureResumption } from "./failures.ts";
+import { measureFleet } from "./fleet.ts";
 import { AGENT_PARTS, type AgentPart } from "./parts.ts";
 import { Results, type AgentRun } from "./results.ts";
 
@@ -11,6 +12,7 @@ const MEASUREMENTS: Readonly<Record<AgentPart, (run: AgentRun) => Promise<void>>
   resumption: measureResumption,
   cpu: measureCpu,
   overhead: measureOverhead,
+  fleet: measureFleet,
 };
 
 export async function measureAgent(

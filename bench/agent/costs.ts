@@ -14,8 +14,8 @@ const CONNECTIONS = 100;
 const SATURATING_PIPELINE = 200;
 /** V8 still compiles the request path during these rounds. */
 const WARM_UP_ROUNDS = 5;
-const MEGABYTE = 1024 * 1024;
-const MEMORY_MB_MAX = 70;
+export const MEGABYTE = 1024 * 1024;
+export const MEMORY_MB_MAX = 70;
 
 /** Runs both measurements, and starts with the other one in each round. */
 async function inTurn<T>(

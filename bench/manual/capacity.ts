@@ -38,7 +38,8 @@ export const CAPACITY: Tables<Report> = {
   "follower-writes": ({ followerWrites }) => followersTable(followerWrites ?? []),
   "idle-traffic": ({ traffic }) => trafficTable(traffic ?? [], "idle"),
   "pair-traffic": ({ traffic }) => trafficTable(traffic ?? [], "pairs"),
-  agent: ({ agent }) => listed(agent, /^(?!.*additional)/),
+  agent: ({ agent }) => listed(agent, /^(?!.*additional|idle agents)/),
+  fleet: ({ agent }) => listed(agent, /^idle agents/),
   memory: ({ memory }) => listed(memory, /empty node|each held lock|first reply/),
   growth: ({ peers }) => ({
     head: ["change", "CPU time per pair"],

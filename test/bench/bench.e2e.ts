@@ -174,7 +174,14 @@ suite(
         const found = rows(await output(["agent", "--short", "--dir", directory])).slice(1);
 
         for (const [name, value = ""] of found) assert.match(value, /^-?\d/, name);
-        for (const word of ["pause", "saturated", "after a kill", "CPU time", "latency"])
+        for (const word of [
+          "pause",
+          "saturated",
+          "after a kill",
+          "CPU time",
+          "latency",
+          "idle agents",
+        ])
           assert.match(found.join(), word);
         assert.equal(readdirSync(directory), []);
       });

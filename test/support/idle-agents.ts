@@ -19,6 +19,12 @@ export interface IdleAgentOptions {
   readonly tls?: ConnectionOptions;
 }
 
+/**
+ * The shortest timer of an agent that has subscribed, because the usual ones of 2,000 agents would saturate this process.
+ * While heartbeats are punctual, the nodes see the same traffic. A late one causes fewer probes.
+ */
+const TIMER_MS = 1_000;
+
 const ignore = (): void => undefined;
 
 export class IdleAgents {
@@ -30,10 +36,16 @@ export class IdleAgents {
 
   /** Resolves when the subscription has been answered or its connection has closed. */
   async add({ host, ports, login, tls }: IdleAgentOptions): Promise<void> {
+    const { scheduler } = SYSTEM_PORTS;
+    let leastMs = 0;
     const agent = new Agent(
       ports.map((port) => `127.0.0.1:${port}`),
       {
         ...SYSTEM_PORTS,
+        scheduler: {
+          ...scheduler,
+          after: (ms, task) => scheduler.after(Math.max(ms, leastMs), task),
+        },
         identity: { host, version: VERSION },
         login: () => login,
         report: ignore,
@@ -62,6 +74,7 @@ export class IdleAgents {
       // A new agent uses the first node that answers, and changes to its preferred one within this time.
       setTimeout(() => agent.accept(pipe, 0).data(Buffer.from("SUBSCRIBE unlocks\r\n")), 400);
     });
+    leastMs = TIMER_MS;
   }
 
   /** Adds agents in small batches, because the TLS handshakes of all would overload the nodes. */
