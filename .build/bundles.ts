@@ -67,9 +67,11 @@ export async function bundleCommonJs(): Promise<void> {
   write(join(root, "dist/types/package.json"), '{ "type": "commonjs" }\n');
 }
 
+export const DASHBOARD_LIBRARIES = ["preact", "uplot"];
+
 /** Bundles the dashboard with its libraries and their licences. */
 export async function bundleDashboard(): Promise<void> {
-  const licences = ["node_modules/preact/LICENSE", "node_modules/uplot/LICENSE"].map(
+  const licences = DASHBOARD_LIBRARIES.map((name) => `node_modules/${name}/LICENSE`).map(
     (path) => `==> ${path} <==\n${readFileSync(join(root, path), "utf8")}`,
   );
   const notices = `/*! ${licences.join("\n").trimEnd()} */`;

@@ -95,6 +95,8 @@ async function release(selected: readonly string[]): Promise<void> {
   const directory = `.tmp/release/${version}`;
   const tarballs = buildTarballs(version, directory);
   await tryTarballs(tarballs);
+  if (!succeeds(`npm run pack:linux -- --runtime "$SERVER_NODE" --out ${directory}`))
+    throw new Error("npm run pack:linux failed");
   console.log(
     [
       `Paxlock ${version} is ready in ${directory}. To publish it:`,

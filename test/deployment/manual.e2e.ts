@@ -16,10 +16,11 @@ const root = fileURLToPath(new URL("../../", import.meta.url));
 const FIRST = local("10.0.0.1");
 const APPLICATION = local("10.0.1.1");
 
-/** The blocks between the headings "Install" and "Monitoring". */
+/** The blocks between the headings "Install" and "Monitoring". These machines have no dpkg, so they use npm. */
 function firstSteps(): string {
   const [section = ""] = printed("deployment.md", /^## Install$[^]*?^## Monitoring$/gm);
-  return (section.match(/(?<=^```sh\n)[^`]+/gm) ?? []).join("");
+  const withNpm = printed("deployment.md", /sudo npm install [^`]+/g).join("");
+  return (section.match(/(?<=^```sh\n)[^`]+/gm) ?? []).join("").replace(/^sudo dpkg .*/m, withNpm);
 }
 
 /** Returns the printed commands that install a kind of directory again. */
