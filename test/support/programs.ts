@@ -11,6 +11,7 @@ const packages = {
   cc: "gcc",
   chromium: "chromium",
   curl: "curl",
+  debootstrap: "debootstrap",
   go: "golang",
   initdb: "postgresql",
   javac: "default-jdk-headless",
