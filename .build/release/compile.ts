@@ -3,6 +3,7 @@ import { cpSync, mkdtempSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { buildJar } from "../../test/sdk/packages.ts";
 import { javaProgram, output } from "../../test/sdk/projects.ts";
+import { otherWaiters } from "../../test/agent/default-clients.ts";
 import { both, goClusterRecipe, otherRecipes } from "../../test/without-agent/programs.ts";
 import { withTemporaryDirectory } from "../../test/support/temporary-directory.ts";
 
@@ -17,7 +18,7 @@ const JAVA_PROGRAMS = [
 await buildJar();
 
 await withTemporaryDirectory(async (scratch) => {
-  await both(otherRecipes, goClusterRecipe)(scratch, {
+  await both(both(otherRecipes, otherWaiters), goClusterRecipe)(scratch, {
     main: [1, 2, 3],
     sentinel: [4, 5, 6],
     cluster: [7, 8, 9],

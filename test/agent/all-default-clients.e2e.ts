@@ -4,9 +4,9 @@
 // runner: online
 import { TOOLCHAINS } from "../sdk/projects.ts";
 import { FAULTS, ROLES } from "../without-agent/node-faults.ts";
-import { otherRecipes } from "../without-agent/programs.ts";
+import { both, otherRecipes } from "../without-agent/programs.ts";
 import { suite } from "../support/suite.ts";
-import { nodeDefaults, surviveBehindAgent } from "./default-clients.ts";
+import { nodeDefaults, otherWaiters, surviveBehindAgent } from "./default-clients.ts";
 
 const FAILURES = [false, true].flatMap((movesSlots) =>
   ROLES.flatMap((role) => FAULTS.map((fault) => ({ fault, role, movesSlots }))),
@@ -16,7 +16,7 @@ suite(
   "agent/all-default-clients",
   (test) => {
     for (const [languages, build] of [
-      ["Python, Go and Java", otherRecipes],
+      ["Python, Go and Java", both(otherRecipes, otherWaiters)],
       ["Node.js", nodeDefaults],
     ] as const) {
       for (const hasLimits of [true, false]) {

@@ -1,10 +1,11 @@
 /** Runs unmodified libraries, with default settings and the agent's URL, while the agent's node fails. */
-import { mkdtempSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, mkdtempSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Redis } from "ioredis";
 import * as assert from "uvu/assert";
 import { withPrograms, type Driver } from "../sdk/driver.ts";
+import { goProgram, pythonProgram } from "../sdk/projects.ts";
 import { acquire, linkPackages, withVariables, type Build } from "../without-agent/programs.ts";
 import { Workload } from "../without-agent/workload.ts";
 import { compile } from "../support/bundle.ts";
@@ -17,6 +18,7 @@ import {
   type Failure,
   type Testbed,
 } from "./node-failures.ts";
+import { withQueues } from "./queues.ts";
 
 export interface Scene extends Failure {
   /** Without the manual's limits, the programs also run counters at full speed, and Redisson's semaphore. */
@@ -27,6 +29,14 @@ const IOREDIS = `
 import { Redis } from "ioredis";
 export const redis = new Redis(process.env.LOCK_URL);
 redis.on("close", () => console.error("ERROR: the connection has closed"));`;
+
+/** A blocking command needs a connection of its own. */
+const IOREDIS_POOL = `${IOREDIS}
+const idle = [];
+export async function blocking(...args) {
+  const own = idle.pop() ?? redis.duplicate().on("close", () => console.error("ERROR: a waiter has closed"));
+  return own.call(...args).finally(() => idle.push(own));
+}`;
 
 const NODE_REDIS = `
 import { createClient } from "redis";
@@ -62,6 +72,34 @@ const NODE_MODULES: Readonly<Record<string, readonly [connection: string, locks:
     export const withLock = (key, work) => hold(new Mutex(redis, key), work);
     export const withPermit = (key, limit, work) => hold(new Semaphore(redis, key, limit), work);`,
   ],
+  "ioredis-native": [
+    IOREDIS_POOL,
+    `import assert from "node:assert";
+    import { blocking } from "./connection.mjs";
+    export async function withLock(key, work) {
+      const owner = crypto.randomUUID();
+      assert(await blocking("LOCK.ACQUIRE", key, owner, 10_000, "WAIT", 120_000), "timed out");
+      await work(async () => assert(await redis.call("LOCK.RENEW", key, owner, 10_000), "lock lost"));
+      assert((await redis.call("LOCK.RELEASE", key, owner)) === 1, "lock lost");
+    }`,
+  ],
+  // The list has one permit. The key only shows the test that the permit is taken.
+  "list-semaphore": [
+    IOREDIS_POOL,
+    `import assert from "node:assert";
+    import { blocking } from "./connection.mjs";
+    const created = new Map();
+    export async function withLock(key, work) {
+      const permits = key + ":permits";
+      if (!created.has(key)) created.set(key, redis.rpush(permits, "permit"));
+      await created.get(key);
+      const [, permit] = await blocking("BLPOP", permits, 0);
+      assert(await redis.set(key, permit, "PX", 10_000, "NX"), "a permit was delivered twice");
+      await work(() => redis.pexpire(key, 10_000));
+      await redis.del(key);
+      assert((await redis.rpush(permits, permit)) === 1, "a permit was duplicated");
+    }`,
+  ],
   "node-redis": [
     NODE_REDIS,
     `import { setTimeout as sleep } from "node:timers/promises";
@@ -92,7 +130,19 @@ export const nodeDefaults: Build = async (scratch) => {
   return Object.fromEntries(programs);
 };
 
-/** No program may see an error or a disconnection, lose a lock, leave one behind, or have a request run twice. */
+/** The Python and Go programs that wait in a blocking command, or for an invalidation. */
+export const otherWaiters: Build = async (scratch) => {
+  const cwd = mkdtempSync(join(scratch, "project-"));
+  cpSync(fileURLToPath(new URL("drivers", import.meta.url)), cwd, { recursive: true });
+  const [python, rueidislock] = await Promise.all([
+    pythonProgram(cwd, join(cwd, "requirements.txt"), "driver.py"),
+    goProgram(cwd, fileURLToPath(new URL("../libraries/go", import.meta.url)), "."),
+  ]);
+  const named = (name: string) => ({ [name]: { ...python, args: [...python.args, name] } });
+  return { ...named("python-redis-lock"), ...named("redis-py-native"), rueidislock };
+};
+
+/** No program may see an error or a disconnection, lose a lock or its turn, leave a lock behind, or have a request run twice. */
 export async function surviveBehindAgent(build: Build, scenes: readonly Scene[]): Promise<void> {
   await withAgentTestbed(async (testbed) => {
     const LOCK_URL = `redis://127.0.0.1:${testbed.agent.port}`;
@@ -132,9 +182,9 @@ async function play(
       const pauseMs = await failAgentsNode(testbed, scene);
       console.log(`summary: ${title}: longest pause ${Math.round(pauseMs)} ms`);
     };
-    const found = await (scene.hasLimits
-      ? workload.withLeasesOnly(fail)
-      : workload.duringPlannedWork(fail));
+    const found = await withQueues(testbed.cluster, drivers, async () =>
+      scene.hasLimits ? workload.withLeasesOnly(fail) : workload.duringPlannedWork(fail),
+    );
     for (const problem of found) console.log(`${title}: ${problem}`);
     problems.push(...found);
     assert.equal(await tokens(), before, `${title}: the holders keep their locks`);

@@ -149,6 +149,8 @@ export async function balancedRecipes(
 
 const KEY_PREFIXES = new Map([
   ["redis-semaphore", "mutex:"],
+  ["python-redis-lock", "lock:"],
+  ["rueidislock", "rueidislock:0:"],
   ["Spring", "locks:"],
   ["ShedLock", "job-lock:default:"],
 ]);
