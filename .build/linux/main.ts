@@ -124,14 +124,16 @@ function pack(stage: string): void {
 
   const files = readdirSync(out).filter((file) => /^paxlock.*\.(deb|t?gz|json)$/.test(file));
   writeFileSync(join(out, "SHA256SUMS"), run("sha256sum", files, out));
-  console.log(`Packed Paxlock ${version} with Node.js ${runtime.version} in ${out}`);
+  process.stdout.write(`Packed Paxlock ${version} with Node.js ${runtime.version} in ${out}\n`);
 }
 
 const scratch = mkdtempSync(join(tmpdir(), "paxlock-package-"));
 try {
   pack(scratch);
 } catch (thrown) {
-  console.error(`pack:linux: ${thrown instanceof Error ? thrown.message : String(thrown)}`);
+  process.stderr.write(
+    `pack:linux: ${thrown instanceof Error ? thrown.message : String(thrown)}\n`,
+  );
   process.exitCode = 1;
 } finally {
   rmSync(scratch, { recursive: true });
