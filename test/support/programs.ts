@@ -18,6 +18,7 @@ const packages = {
   make: "make",
   mongod: "mongodb",
   mvn: "maven",
+  patchelf: "patchelf",
   pgbouncer: "pgbouncer",
   php: "php-cli php-redis php-symfony-lock",
   pip3: "python3-pip",
