@@ -16,7 +16,7 @@ const NOW = new Rig().wallMs;
 
 const POP = { type: "list", before: ["lmpop", "1"], after: ["left"] } as const;
 
-type Build = (asker: Asker) => OperationOf<"lock-acquire" | "element-pop">;
+type Build = (asker: Asker) => OperationOf<"lock-acquire" | "lock-acquire-all" | "element-pop">;
 
 export class NamedWait {
   readonly name: CommandName;

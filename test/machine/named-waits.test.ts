@@ -7,7 +7,7 @@ import * as errors from "../../src/machine/error-replies.ts";
 import { UNDO } from "../../src/machine/receipts/named-waits.ts";
 import { isMoved, QUEUED } from "../../src/machine/results.ts";
 import { suite } from "../support/suite.ts";
-import { releasing, stateOf } from "./locks/lock-rig.ts";
+import { askingAll, releasing, stateOf } from "./locks/lock-rig.ts";
 import { Disk, increment } from "./machine-fixture.ts";
 import { Group } from "./moves/move-rig.ts";
 import { applyNamed, nameOf } from "./named.ts";
@@ -103,6 +103,19 @@ suite("machine/named waits", (test) => {
       assert.is(rig.who("k"), "b < a");
       assert.is(rig.after(LONG_MS - 9).who("k"), " < ");
     }
+  });
+
+  test("[S9] a grant that has lost one of its locks is released, and no later attempt gets it", () => {
+    const rig = new Group(0);
+    const wait = new NamedWait("a", 10, (asker) =>
+      askingAll(["j", "k"], "a", { ...asker, reentrant: true }),
+    );
+    wait.send(rig, 1);
+    rig.apply({ kind: "lock-break", db: 0, key: "j", reason: "", address: "" });
+
+    assert.equal([wait.send(rig, 2), rig.who("k")], [errors.RESEND_UNKNOWN, " < "]);
+    applyNamed(rig, { ...wait.name, offset: 20 }, releasing("j", "a"));
+    assert.is(wait.send(rig, 3), errors.RESEND_UNKNOWN);
   });
 
   test("the claimant can undo the grant of an earlier attempt", () => {

@@ -93,8 +93,7 @@ function run(keyspace: Keyspace, copy: WaitCopy, deadlineMs: number): Reply {
   const leftover = keyspace.locks.sessions.find(copy.asker.session)?.waiters ?? null;
   const earlier = leftover === null ? undefined : keyspace.receipts.ofCopy(leftover);
   if (earlier !== undefined) {
-    withdraw(keyspace, { kind: "lock-withdraw", ...requestOf(earlier.wait) });
-    markUndone(keyspace, earlier);
+    cancel(keyspace, earlier);
     moveSession(keyspace, copy.asker);
   }
   if (deadlineMs === keyspace.nowMs + operation.waitMs) return host.execute(operation);
@@ -123,7 +122,7 @@ export function resumeWait(keyspace: Keyspace, copy: WaitCopy): Reply {
     const { db, owner } = operation;
     const grant = currentGrant(keyspace, { db, owner, keys: keysOf(operation) }, reply);
     if (grant !== null) return grant;
-    withdraw(keyspace, { kind: "lock-withdraw", ...requestOf(wait) });
+    cancel(keyspace, receipt);
   }
   return isRepeatable(operation)
     ? startWait(keyspace, copy, wait.deadlineMs)
@@ -188,6 +187,12 @@ function claim(
   const claimed = { ...receipt, wait: { ...receipt.wait, claimant: copyOf(by), attempt } };
   receipts.put(claimed);
   return claimed;
+}
+
+/** Removes a waiter, or releases what is left of a grant. */
+function cancel(keyspace: Keyspace, receipt: WaitReceipt): void {
+  withdraw(keyspace, { kind: "lock-withdraw", ...requestOf(receipt.wait) });
+  markUndone(keyspace, receipt);
 }
 
 function markUndone({ receipts, nowMs }: Keyspace, receipt: WaitReceipt): void {
