@@ -1874,7 +1874,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/receipts/named-waits.ts",
     find: "    markUndone(keyspace, receipt);\n",
     replace: "",
-    flags: AGENTS,
+    scenario: { file: "machine/named-waits.test.ts", title: "either claimed or put back" },
   },
   {
     title: "a resend gets a grant that has ended [S9]",
