@@ -16,8 +16,11 @@ const NOT_RUNNING = "it is not running";
 const SILENT = "it is still starting, or has found no ready node; its log says why";
 
 /** Rejects with `CommandFailed` and the last problem once `waitMs` have passed. */
-export async function awaitAgent(options: SplitOptions, waitMs: Millis): Promise<void> {
-  const configuration = loadProcessConfiguration(options.serve);
+export async function awaitAgent(
+  options: SplitOptions,
+  waitMs: Millis,
+  configuration = loadProcessConfiguration(options.serve),
+): Promise<void> {
   const entrance = entranceOf(options, configuration);
   const { user, userMayBePassword } = targetOf(options, configuration);
   const expected = userMayBePassword ? "default" : (user ?? null);
