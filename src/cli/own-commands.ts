@@ -105,6 +105,17 @@ export const AGENT_COMMAND = {
       default: "address in the --config file",
       repeats: true,
     },
+    {
+      name: "follow-nodes",
+      meaning:
+        "Also uses the nodes that the cluster announces. Needs TLS. Leave it off behind NAT or a tunnel. In the --config file, write: follow-nodes yes",
+    },
+    {
+      name: "nodes-file",
+      placeholder: "path",
+      meaning: "Where --follow-nodes keeps the nodes across a restart.",
+      default: "known-nodes.json in $STATE_DIRECTORY, or else beside the --config file",
+    },
     { ...USER_OPTION, default: "none, or the default user if a password is given" },
     {
       name: "unixsocket",

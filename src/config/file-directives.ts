@@ -6,6 +6,8 @@ import { fromBytes } from "./values.ts";
 export interface ClientDefaults {
   readonly address: string;
   readonly user: string;
+  /** The default of the agent's `--follow-nodes`. */
+  readonly followsNodes?: boolean;
   /** The defaults of the agent's `--unixsocket` and `--allow-remote`. */
   readonly unixSocket?: string;
   readonly allowsRemote?: boolean;
@@ -29,6 +31,7 @@ export type FileDirectives =
 export const DIRECTIVE_NAMES: readonly string[] = [
   "address",
   "user",
+  "follow-nodes",
   "paths-relative-to",
   "unixsocket",
   "allow-remote",
@@ -49,7 +52,7 @@ export function takeDirectives(lines: readonly FileLine[]): FileDirectives {
     const bad = (problem: string): FileDirectives => ({ ok: false, number, problem });
     const value = fromBytes(values.join(",")) ?? "";
     if (found.has(name)) return bad(`sets ${name} again`);
-    if (name === "allow-remote" && !/^(yes|no)$/i.test(value))
+    if (["allow-remote", "follow-nodes"].includes(name) && !/^(yes|no)$/i.test(value))
       return bad(`must set ${name} to yes or no`);
     if (value === "") return bad(`gives ${name} no valid value`);
     if (values.some((word) => word.startsWith("#"))) {
@@ -71,6 +74,7 @@ export function takeDirectives(lines: readonly FileLine[]): FileDirectives {
       address: found.get("address") ?? "",
       user: found.get("user") ?? "",
       ...(metricsAddress !== undefined && { metricsAddress }),
+      ...(found.get("follow-nodes")?.toLowerCase() === "yes" && { followsNodes: true }),
       ...(unixSocket !== undefined && { unixSocket }),
       ...(found.get("allow-remote")?.toLowerCase() === "yes" && { allowsRemote: true }),
     },

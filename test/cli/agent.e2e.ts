@@ -128,12 +128,38 @@ suite(
       });
     });
 
+    test("it reloads its addresses together with its password, and on SIGHUP", async () => {
+      await withTemporaryDirectory(async (folder) => {
+        await withPaxlock({ args: ["--requirepass", "new"] }, async (node) => {
+          const [config, port] = [join(folder, "agent.conf"), await freePort()];
+          const write = (nodePort: number, password: string): void =>
+            writeFileSync(
+              config,
+              `port ${port}\naddress 127.0.0.1:${nodePort}\nrequirepass ${password}\n`,
+            );
+          write(await freePort(), "old");
+          await withAgent(["--config", config], async (agent) => {
+            agent.signal("SIGHUP");
+            await logs(agent, "reloaded the addresses");
+            write(node.port, "new");
+            await logs(agent, "ready, using");
+            write(port, "new");
+            await logs(agent, "it is this agent");
+
+            const client = await RespClient.connect({ port });
+            assert.is(await client.call("INCR", "count").finally(() => client.close()), 1);
+          });
+        });
+      });
+    });
+
     test("it refuses unsafe and contradictory options", async () => {
       const port = `${await freePort()}`;
       const other = ["--address", `127.0.0.1:${await freePort()}`];
       const cases: readonly (readonly [readonly string[], string])[] = [
         [[], "name the nodes with --address"],
         [["--address", `localhost:${port}`], `localhost:${port} is this agent`],
+        [[...other, "--follow-nodes"], "follow-nodes needs rediss://"],
         [[...other, "--bind", "0.0.0.0"], "--allow-remote"],
         [[...other, "--unixsocket", "socket"], "either --unixsocket or --port"],
         [[...other, "--tls-ca-cert-file", "ca.pem"], "no address starts with rediss://"],

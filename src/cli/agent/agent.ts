@@ -2,7 +2,7 @@
 import type { Socket } from "node:net";
 import { hostname } from "node:os";
 import { Agent } from "../../agent/agent.ts";
-import type { Pipe, PipeEvents } from "../../agent/ports.ts";
+import type { AgentPorts, Pipe, PipeEvents } from "../../agent/ports.ts";
 import { parseEndpoint } from "../../base/address.ts";
 import { assert } from "../../base/assert.ts";
 import type { Millis } from "../../base/ids.ts";
@@ -26,6 +26,7 @@ import { entranceOf, refuseRemote, type Entrance } from "./entrance.ts";
 import { checkInstall } from "./install-check.ts";
 import { Listeners } from "./listeners.ts";
 import type { Monitor } from "./monitor.ts";
+import { NodesFile } from "./nodes-file.ts";
 import { awaitAgent } from "./readiness.ts";
 import { Settings } from "./settings.ts";
 
@@ -93,26 +94,38 @@ class AgentProcess {
       log.error(`cannot accept a connection: ${message}`),
     );
     const events = new AgentLog(log);
-    const { addresses: nodes } = this.#settings.access;
-    this.#agent = new Agent(nodes, {
+    const { addresses: nodes, followsNodes } = this.#settings.access;
+    const file = new NodesFile(this.#settings.nodesPath, (text) => log.warn(text));
+    const ports: AgentPorts = {
       ...SYSTEM_PORTS,
       identity: { host: hostname(), version: VERSION },
-      dial: (address, receiver) => this.#dial(address, receiver),
+      dial: (address, receiver) => this.#dial(address, receiver, nodes.includes(address)),
       login: () => this.#settings.access.login,
       report: (event) => {
         events.report(event);
         this.#monitor?.note(event);
+        if (event.kind === "nodes-learnt") file.write(event.known);
         if (event.kind !== "moved" && event.kind !== "relaying") return;
         this.#node = event.kind === "moved" ? event.to : event.address;
         void this.#checkLogin();
       },
+    };
+    this.#agent = new Agent(nodes, ports, {
+      followsNodes,
+      known: followsNodes ? file.read() : null,
     });
     if (this.#monitor !== null) this.#monitor.agent = this.#agent;
     this.#settings.watch((problem) => {
       if (problem !== null) return log.error(`keeping the earlier settings: ${problem}`);
-      log.info("reloaded the password and the certificates");
+      const { access } = this.#settings;
+      this.#agent?.configure(access.addresses, access.followsNodes);
+      log.info(
+        { nodes: access.addresses },
+        "reloaded the addresses, the password and the certificates",
+      );
       this.#isLoginChecked = false;
-      void this.#checkLogin();
+      // Without a link, the last address may belong to another cluster by now.
+      if (this.#agent?.isReady === true) void this.#checkLogin();
     });
     for (const signal of ["SIGTERM", "SIGINT"]) process.on(signal, () => this.#stop(signal));
     if (process.connected) process.once("disconnect", () => this.#stop("the parent has exited"));
@@ -121,10 +134,11 @@ class AgentProcess {
     log.info({ version: VERSION, addresses, nodes }, `listening on ${addresses.join(" and ")}`);
   }
 
-  #dial(address: string, events: PipeEvents): Pipe {
+  #dial(address: string, events: PipeEvents, isInitial: boolean): Pipe {
     const socket = dialNode(address, this.#settings.access.tls);
     socket.once("connect", () => {
       if (!this.#listeners.isPeerOf(socket)) return;
+      if (!isInitial) return void socket.destroy(new Error("it is this agent"));
       complain(`${address} is this agent; name the nodes in --address`, EXIT.usage);
       process.exit();
     });

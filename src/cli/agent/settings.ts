@@ -9,6 +9,7 @@ import { toBytes } from "../../config/values.ts";
 import { parseAddressList, targetOf, type Target } from "../connection/target.ts";
 import { UsageError } from "../output/complain.ts";
 import { loadProcessConfiguration, type SplitOptions } from "../own-options.ts";
+import { defaultNodesPath } from "./nodes-file.ts";
 
 /** The interval at which the files are checked for changes. Unlike events, polling notices a replaced symbolic link. */
 const WATCH_MS = 1_000;
@@ -17,6 +18,7 @@ const WATCH_MS = 1_000;
 export interface Access {
   readonly target: Target;
   readonly addresses: readonly string[];
+  readonly followsNodes: boolean;
   readonly login: Login | null;
   /** Has a prepared context, so that a dial does not parse the certificates again. */
   readonly tls: ConnectionOptions | undefined;
@@ -25,38 +27,61 @@ export interface Access {
 export class Settings {
   /** As loaded at startup. */
   readonly configuration: Configuration;
+  /** The file for the learnt nodes, or null. */
+  readonly nodesPath: string | null;
   readonly #options: SplitOptions;
   /** The contents of the configuration file and the password file. A pipe can be read only once. */
   readonly #files = new Map<string, Uint8Array>();
   #access: Access;
+  #latest: Configuration;
 
   /** Throws a `UsageError` if an option or a file is invalid. */
   constructor(options: SplitOptions) {
     this.#options = options;
     this.configuration = this.#load();
+    this.#latest = this.configuration;
     this.#access = accessOf(options, this.configuration);
+    const path = options.own.get("nodes-file");
+    if (path === "") throw new UsageError("--nodes-file needs a path");
+    if (path !== undefined && !this.#access.followsNodes)
+      throw new UsageError("--nodes-file needs --follow-nodes");
+    this.nodesPath = path ?? defaultNodesPath(this.configuration.configFile);
   }
 
   get access(): Access {
     return this.#access;
   }
 
-  /** Applies a new password and new certificates from now on. After a `problem`, the earlier ones stay in use. */
+  /** Reloads {@link access} when a file changes, and on SIGHUP. After a `problem`, it is unchanged. */
   watch(onChange: (problem: string | null) => void): void {
-    const tlsFiles = this.#access.tls === undefined ? {} : this.configuration.tlsFiles;
-    const paths = new Set([...this.#files.keys(), ...Object.values<string>({ ...tlsFiles })]);
-    for (const path of [...paths].filter(isFile))
-      watchFile(path, { interval: WATCH_MS, persistent: false }, () => onChange(this.#reload()));
+    const watched = new Set<string>();
+    const watchNewFiles = (): void => {
+      for (const path of [
+        ...this.#files.keys(),
+        ...Object.values<string>({ ...this.#latest.tlsFiles }),
+      ]) {
+        if (watched.has(path) || !isFile(path)) continue;
+        watched.add(path);
+        watchFile(path, { interval: WATCH_MS, persistent: false }, reload);
+      }
+    };
+    const reload = (): void => {
+      const problem = this.#reload();
+      if (problem === null) watchNewFiles();
+      onChange(problem);
+    };
+    watchNewFiles();
+    process.on("SIGHUP", reload);
   }
 
   #reload(): string | null {
     try {
-      const [old, next] = [this.#access, accessOf(this.#options, this.#load())];
+      this.#latest = this.#load();
+      const [old, next] = [this.#access, accessOf(this.#options, this.#latest)];
       // The user is part of a command's name, so a resent command of another user would run again.
-      const fixed = ({ addresses, login, tls }: Access): string =>
-        JSON.stringify([addresses, login?.user, tls === undefined]);
-      if (fixed(old) !== fixed(next))
-        return "restart the agent to change its addresses or its user";
+      if (old.login?.user !== next.login?.user) return "restart the agent to change its user";
+      if ((old.tls === undefined) !== (next.tls === undefined))
+        return "restart the agent to turn TLS on or off";
       this.#access = next;
       return null;
     } catch (thrown) {
@@ -93,11 +118,21 @@ function accessOf(options: SplitOptions, configuration: Configuration): Access {
   const { endpoints, tls } = target;
   if (tls === undefined && Object.values(configuration.tlsFiles).some((path) => path !== ""))
     throw new UsageError("TLS files are given, but no address starts with rediss://");
+  const followsNodes =
+    options.own.has("follow-nodes") || configuration.client.followsNodes === true;
+  if (followsNodes && tls === undefined) {
+    throw new UsageError(
+      "follow-nodes needs rediss:// addresses, because only a certificate shows that an announced node belongs to the cluster",
+    );
+  }
+  // NODE_TLS_REJECT_UNAUTHORIZED must not let the login go to an unverified address.
+  const verified = followsNodes && { rejectUnauthorized: true };
   return {
     target,
+    followsNodes,
     addresses: [...new Set(endpoints.map(formatEndpoint))],
     login: loginOf(target),
-    tls: tls === undefined ? undefined : { secureContext: createSecureContext(tls) },
+    tls: tls === undefined ? undefined : { secureContext: createSecureContext(tls), ...verified },
   };
 }
 

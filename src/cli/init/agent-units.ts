@@ -52,6 +52,7 @@ StartLimitIntervalSec=0
 ExecStart=${command}
 # A unit with After=${unit}.service starts once the agent is ready, or after 30 seconds.
 ExecStartPost=-${command} --ready --wait 30s
+ExecReload=/bin/sh -c "kill -HUP $MAINPID"
 User=paxlock-agent
 StateDirectory=${unit}
 StateDirectoryMode=0700

@@ -14,6 +14,7 @@ import {
   newPassword,
   passwordRule,
   PROMETHEUS,
+  withFollowing,
 } from "./client-files.ts";
 import { ADMIN, CLUSTER_FILE } from "./cluster.ts";
 import { Directory } from "./directory.ts";
@@ -98,7 +99,7 @@ export async function app(argv: readonly string[]): Promise<void> {
     );
   if (isNew && addresses.length === 1) {
     warn(
-      `warning: the agent knows only one node, so it cannot fail over; list any others in ${directory.path(`${files}/${AGENT_CONF}`)}`,
+      `warning: the agent knows only one node, so it ${tls === undefined ? "cannot fail over" : "needs that node at its first start"}; list any others in ${directory.path(`${files}/${AGENT_CONF}`)}`,
     );
   }
   warnIfMisplaced(directory, files, configuration.configFile);
@@ -133,6 +134,9 @@ function regenerateUnits(directory: Directory, name: string): void {
   for (const path of Object.keys(units).map((file) => `${files}/${file}`)) {
     if (directory.has(path) && !directory.has(`${path}.old`)) directory.move(path, `${path}.old`);
   }
+  const file = `${files}/${AGENT_CONF}`;
+  if (directory.has(file))
+    directory.update(files, { [AGENT_CONF]: withFollowing(directory.read(file)) });
   directory.update(files, units);
 }
 

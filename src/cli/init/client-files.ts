@@ -78,6 +78,16 @@ export interface Application {
   readonly agentPort: number;
 }
 
+/** Adds `follow-nodes` to an agent's configuration, unless that sets it already or has no TLS. */
+export function withFollowing(configuration: string): string {
+  if (/^\s*follow-nodes\s/im.test(configuration) || !/^\s*address\s.*rediss:/im.test(configuration))
+    return configuration;
+  return `${configuration}
+# The agent learns of new nodes from the cluster. Turn this off behind NAT or a tunnel.
+follow-nodes yes
+`;
+}
+
 export function appFiles({ name, password, addresses, ca, agentPort }: Application): Files {
   const secrets = { ...passwordFiles(name, password), ...(ca !== null && { "ca.pem": ca }) };
   const configuration = `# The agent of the application ${name}. "paxlock help agent" explains the options.
@@ -92,5 +102,5 @@ ${ca === null ? "" : "tls-ca-cert-file ca.pem\n"}user ${name}
 requirepass-file password
 `;
   const units = agentUnitFiles(name, agentPort, Object.keys(secrets));
-  return { ...secrets, [AGENT_CONF]: configuration, ...units };
+  return { ...secrets, [AGENT_CONF]: withFollowing(configuration), ...units };
 }

@@ -206,7 +206,9 @@ function clientSteps({ clients }: Deployment, change: "addresses" | "ca.pem"): s
     "",
     `Give all clients the new ${change}, and install these again: ${clients.join(", ")}`,
     ...(change === "addresses"
-      ? ["Then restart each agent, because it reads its addresses only at startup."]
+      ? [
+          "An agent with follow-nodes finds the nodes of a running cluster without this. Restart an agent older than 0.13.0.",
+        ]
       : []),
   ];
 }
