@@ -78,6 +78,9 @@ const CLIENTS = ["--real-clients"] as const;
 /** Small runs in which streams send their commands through several nodes. */
 const RESENDS = ["--resends", "--short", "--clients=1", "--element-clients=0"] as const;
 
+/** Runs in which the links of agents are only late. */
+const DELAYS = ["--agents=delays", "--groups=2"] as const;
+
 /** Runs in which applications use agents. */
 const AGENTS = ["--agents=chaos", "--reads=quorum"] as const;
 
@@ -1892,6 +1895,27 @@ export const MUTANTS: readonly Mutant[] = [
     find: "table.put(withoutWait);",
     replace: "continue;",
     scenario: { file: "machine/named-waits.test.ts", title: "a group keeps no record" },
+  },
+  {
+    title: "the parts of a batch have no name [S1]",
+    file: "router/split.ts",
+    find: "context: sink.context,",
+    replace: "context: { lane: sink.context?.lane },",
+    flags: DELAYS,
+  },
+  {
+    title: "a node starts a command before its tie [S8]",
+    file: "server/streams/stream-ties.ts",
+    find: "if (!this.#isSupported) return start();",
+    replace: "return start();",
+    flags: DELAYS,
+  },
+  {
+    title: "a false alarm moves a tied stream [S6]",
+    file: "agent/stream.ts",
+    find: "this.#answered >= this.#tiedThrough && ",
+    replace: "",
+    flags: DELAYS,
   },
   {
     title: "an agent resumes its streams in a restored cluster [S1]",

@@ -64,6 +64,12 @@ function take(
     : { kind: "done", reply: null };
 }
 
+/** Increments each key. Simulated nodes give it the hash of Redisson's batch renewal, so that the router splits it. */
+export const BATCH = `local counts = {}
+for at, key in ipairs(KEYS) do counts[at] = redis.call("incr", key) end
+return counts`;
+export const BATCH_SHA = "6a3d31570dc6f4b0bd32bcdc8e75667747c6f635";
+
 const known = new Map<string, NativeScript | null>();
 
 function native(sha: string, body: string): NativeScript | null {
@@ -77,6 +83,7 @@ export const nativeScripts: ScriptEngine = {
     sha === HOLD_SHA ||
     sha === TAKE_SHA ||
     sha === PUT_SHA ||
+    sha === BATCH_SHA ||
     body.startsWith(CALL) ||
     native(sha, body) !== null
       ? null
@@ -84,6 +91,8 @@ export const nativeScripts: ScriptEngine = {
   run: (run, host) => {
     if (run.sha === PUT_SHA) return put(run, host);
     if (run.body.startsWith(CALL)) return call(run, host);
+    if (run.sha === BATCH_SHA)
+      return { kind: "done", reply: run.keys.map((key) => host.call(["incr", key])) };
     if (run.sha === HOLD_SHA) return hold(run, host);
     if (run.sha === TAKE_SHA) return take(run, host);
     const script = native(run.sha, run.body);

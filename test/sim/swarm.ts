@@ -39,6 +39,7 @@ export const AGENT_THEMES = [
   "single",
   "rolling",
   "overload",
+  "delays",
   "chaos",
   "split",
   "restore",

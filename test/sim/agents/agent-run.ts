@@ -33,8 +33,9 @@ import { inject, SILENT_FAULTS } from "./node-faults.ts";
 import { PauseLimit } from "./pause-limit.ts";
 import { destroyCluster, startBackup, startRestore } from "./restore.ts";
 import type { ChaosFault, Theme } from "./scenario.ts";
-import { CHAOS_FAULTS, drawShape, drawTheme, NODE_FAULTS } from "./scenario.ts";
+import { CHAOS_FAULTS, DELAYS, drawShape, drawTheme, NODE_FAULTS } from "./scenario.ts";
 import { LEAVING_NODES, startSplit } from "./split.ts";
+import { UNNAMED_TEAMS } from "./unnamed-workloads.ts";
 import { Wires } from "./wires.ts";
 import { KEYS, TEAMS } from "./workloads.ts";
 
@@ -112,6 +113,7 @@ export class AgentRun implements AppWorld {
       single: () => this.#failOnce(),
       rolling: () => this.#restartAll(),
       overload: () => this.#overload(),
+      delays: () => this.#delay(),
       chaos: () => this.#chaos(),
       split: () => this.#split(),
       restore: () => this.#restore(),
@@ -120,6 +122,10 @@ export class AgentRun implements AppWorld {
     scenes[this.#theme]();
     this.#cluster.operator.stop();
     this.#finish();
+    const closed = this.tally.of("agent connections closed");
+    // Below the level of named waits, a node closes the connection of a resent wait.
+    if (this.#theme === "delays" && this.hasNamedWaits && closed > 0)
+      throw new Violation("delays alone never close a connection [S6]", `${closed} have closed`);
     this.tally.add("events", this.events.ran);
     return this.tally;
   }
@@ -234,6 +240,16 @@ export class AgentRun implements AppWorld {
     const moves = Math.max(...this.#hosts.map((host) => host.moves));
     if (moves > OVERLOAD_MOVES_MAX)
       throw new Violation("overload causes no storm of moves", `an agent has moved ${moves} times`);
+  }
+
+  /** The delays of one link never add up to the silence after which an agent closes it. */
+  #delay(): void {
+    const random = this.#random;
+    for (const endMs = this.events.nowMs + this.swarm.ticks; this.events.nowMs < endMs;) {
+      const forMs = random.pick([400, 1_200, 2_500]);
+      this.#inject(random.pick(DELAYS), this.#pickVictim(), forMs);
+      this.#pass(forMs + random.between(100, 500));
+    }
   }
 
   #chaos(): void {
@@ -394,8 +410,14 @@ export class AgentRun implements AppWorld {
 
   #startApplications(): void {
     const random = this.#random;
-    for (const team of random.shuffle([...TEAMS]).slice(0, 4)) {
-      const database = random.pick(["0", "0", "3", "tenant", "tenant"]);
+    const teams = random
+      .shuffle([...TEAMS])
+      .slice(0, 4)
+      .map((team) => ({ team, database: null }));
+    const hasUnnamed =
+      this.#theme === "delays" || (this.#theme === "chaos" && random.split("unnamed").chance(1, 3));
+    for (const { team, database: own } of [...teams, ...(hasUnnamed ? UNNAMED_TEAMS : [])]) {
+      const database = own ?? random.pick(["0", "0", "3", "tenant", "tenant"]);
       // In a split, the first agent stays with the old cluster, and the others follow the tenant.
       const hosts = this.#hosts.filter(({ login }, index) =>
         this.#theme === "split"
@@ -407,7 +429,7 @@ export class AgentRun implements AppWorld {
         const { agent, process, login } = random.pick(hosts);
         const name = `${workload.name}${this.#applications.length}`;
         const setUp: Command[] = random.chance(1, 4) ? [["CLIENT", "SETNAME", name]] : [];
-        if (database === "3") setUp.push(["SELECT", database]);
+        if (Number(database) > 0) setUp.push(["SELECT", database]);
         if (database === "tenant" && login === null)
           setUp.push(["AUTH", TENANT.user, TENANT.password]);
         const parts = { name, agent, process, setUp, ledger, random: random.split(name) };

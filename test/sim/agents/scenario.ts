@@ -11,6 +11,7 @@ import type { Swarm } from "../swarm.ts";
  * - `single`: one node fails once. No resumable connection may notice more than a short pause.
  * - `rolling`: all nodes restart gracefully, one after another. The same holds.
  * - `overload`: all nodes keep stalling, but none fails. The agents must not keep moving.
+ * - `delays`: links are late, but no node fails. No connection may close, whatever its commands.
  * - `chaos`: faults overlap. Connections may close and get errors, but every reply must be true.
  * - `split`: the tenant leaves with three nodes, while nodes fail. The same holds.
  * - `restore`: a new cluster is restored at the addresses of a lost one. No connection may continue there.
@@ -40,6 +41,9 @@ export const CHAOS_FAULTS = [
 
 export type ChaosFault = (typeof CHAOS_FAULTS)[number];
 
+/** These faults only hold bytes back. */
+export const DELAYS: readonly ChaosFault[] = ["late-input", "lost-output", "cut-from-agents"];
+
 const WITH_SPLIT: Partial<Swarm> = {
   ...{ split: true, nodes: 6, groups: 1, placement: "bootstrap", replicas: 3 },
   ...{ moves: false, ticks: 2_000, quietMs: 60_000 },
@@ -48,6 +52,7 @@ const WITH_SPLIT: Partial<Swarm> = {
 export function drawTheme(random: Prng): Theme {
   if (random.split("restore").chance(1, 20)) return "restore";
   if (random.split("turnover").chance(1, 30)) return "turnover";
+  if (random.split("delays").chance(1, 8)) return "delays";
   if (random.chance(1, 30)) return "split";
   if (random.chance(1, 8)) return random.pick(["rolling", "overload"] as const);
   return random.pick(["single", "chaos"] as const);

@@ -20,6 +20,7 @@ import { Server } from "../../../src/server/server.ts";
 import { UserWatch } from "../../../src/server/user-watch.ts";
 import { assert, present } from "../../../src/base/assert.ts";
 import type { SimProcess } from "../host/process.ts";
+import { BATCH, BATCH_SHA } from "../script-engine.ts";
 import type { NodeFrontEnd, SimNode } from "../sim-node.ts";
 import type { Swarm } from "../swarm.ts";
 import { ELECTION_TICKS, tickMsOf } from "../swarm.ts";
@@ -120,6 +121,8 @@ export class FrontEnd implements NodeFrontEnd {
       routes: new ClientRoutes(core, { redirects: false }),
       historyQueries: openHistoryQueries(settings.configuration, core),
     });
+    const sha1 = port.sha1.bind(port);
+    port.sha1 = (text) => (text === BATCH ? BATCH_SHA : sha1(text));
     this.#port = port;
     server.traffic.port = port;
     const dispatcher = new Dispatcher({
