@@ -263,6 +263,24 @@ suite("agent: clusters", (test) => {
     assert.equal([cluster.node("node0").relayed, client.isClosed], ["", true]);
   });
 
+  test("[S8] a command without a tie may have started only on a node of revision 1", () => {
+    for (const isCurrent of [false, true]) {
+      const cluster = new FakeCluster(2);
+      const [first, second] = [cluster.node("node0"), cluster.node("node1")];
+      // Only the nodes with heartbeats name their revision.
+      [first.hasHeartbeats, second.hasHeartbeats, second.isUp] = [isCurrent, true, false];
+      const client = new VirtualAgent(cluster).connect("a");
+      cluster.pass(200);
+      second.isUp = true;
+      first.freeze(4_000);
+      client.send("b");
+      cluster.pass(3_000);
+
+      const [{ resentThrough, history } = {}] = second.opened;
+      assert.equal([resentThrough, history?.tiedThrough], [2, isCurrent ? 0 : 2]);
+    }
+  });
+
   test("a restored cluster gets new connections, but nothing is resent to it", () => {
     const { cluster, agent, client } = started();
     const [survivor, ...restored] = cluster.nodes;

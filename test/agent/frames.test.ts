@@ -26,11 +26,13 @@ const textOf = (length?: number) =>
 const ascending = fc.tuple(number, number, number).map((all) => all.sort((a, b) => a - b));
 const kind = <const Kind>(name: Kind) => fc.constant(name);
 const credit = fc.record({ kind: kind("credit"), handle: number.map((n) => n + 1), bytes: number });
+const tie = fc.record({ kind: kind("tie"), handle: number, offset: number });
 const revision = fc.record({ kind: kind("revision"), latest: number });
 
 const agentFrame: fc.Arbitrary<AgentFrame> = fc.oneof(
   revision,
   credit,
+  tie,
   fc.record({ kind: fc.constantFrom("end" as const, "leave" as const), handle: number }),
   fc.record({ kind: kind("follow") }),
   fc.record({ kind: kind("restamp"), handle: number, stamp: number }),
@@ -53,6 +55,7 @@ const agentFrame: fc.Arbitrary<AgentFrame> = fc.oneof(
 const nodeFrame: fc.Arbitrary<NodeFrame> = fc.oneof(
   revision,
   credit,
+  tie,
   fc.record({
     kind: kind("nodes"),
     cluster: textOf(),
