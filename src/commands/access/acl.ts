@@ -342,7 +342,7 @@ export function aclSpec(catalog: Catalog): CommandSpec {
     ...shape,
     ...CONTAINER,
     name: "acl",
-    summary: "Commands for users and what they may do",
+    summary: "Commands for users and their permissions",
     subcommands: [
       {
         ...ofAll,
@@ -359,7 +359,7 @@ export function aclSpec(catalog: Catalog): CommandSpec {
         name: "acl|deluser",
         arity: -3,
         onMove: "tied",
-        summary: "Removes users and closes their connections; counts those that were there",
+        summary: "Deletes users and closes their connections. Returns the number of deleted users",
         complexity: "O(N) in the number of users given",
         arguments: [{ ...USER_NAME, multiple: true }],
         run: (keyspace, [, , ...names]) =>
@@ -374,7 +374,7 @@ export function aclSpec(catalog: Catalog): CommandSpec {
         name: "acl|dryrun",
         arity: -4,
         onMove: "plain",
-        summary: "Tells whether a user may execute a command, which is not executed",
+        summary: "Checks whether a user may run a command, without running it",
         since: "7.0.0",
         complexity: "O(1).",
         arguments: [
@@ -421,7 +421,7 @@ export function aclSpec(catalog: Catalog): CommandSpec {
         name: "acl|log",
         arity: -2,
         onMove: ([, , word = ""]) => (isWord(word, "reset") ? "tied" : "plain"),
-        summary: "Returns what this node has refused to users, or forgets it",
+        summary: "Returns or clears this node's log of denied requests",
         complexity: "O(N) in the number of entries",
         arguments: [
           {
@@ -441,7 +441,7 @@ export function aclSpec(catalog: Catalog): CommandSpec {
         name: "acl|setuser",
         arity: -3,
         onMove: "tied",
-        summary: "Creates a user, or changes one by rules: all of them, or none",
+        summary: "Creates or modifies a user, applying all rules atomically",
         complexity: "O(N) in the number of rules",
         arguments: [USER_NAME, { name: "rule", type: "string", optional: true, multiple: true }],
         run: setUser,

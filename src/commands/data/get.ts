@@ -33,7 +33,7 @@ export const getSpecs: readonly CommandSpec[] = [
     flags: ["readonly", "fast"],
     keySpecs: [keyAt(1, ["RO"])],
     group: "string",
-    summary: "Returns how many bytes a string has",
+    summary: "Returns the length of a string in bytes",
     since: "2.2.0",
     complexity: "O(1)",
     arguments: [KEY],

@@ -60,7 +60,7 @@ export const genericKeySpecs: readonly CommandSpec[] = [
   {
     ...counting,
     name: "touch",
-    summary: "Counts those of the given keys that exist",
+    summary: "Counts how many of the keys exist",
     since: "3.2.1",
     parse: (args, db) => ({ kind: "touch", db, keys: args.slice(1) }),
   },

@@ -357,7 +357,7 @@ export const listSpecs: readonly CommandSpec[] = [
     ],
     run: moveByEnds,
   },
-  popSpec("lpop", "left", "Takes the first elements of a list, and returns them"),
+  popSpec("lpop", "left", "Pops the first elements of a list"),
   {
     ...shape,
     name: "lpos",
@@ -375,7 +375,7 @@ export const listSpecs: readonly CommandSpec[] = [
     ],
     run: position,
   },
-  pushSpec("lpush", "left", "Puts elements in front of a list, one after the other"),
+  pushSpec("lpush", "left", "Prepends elements to a list"),
   pushIfPresentSpec("lpushx", "left", "Prepends elements to a list if it exists"),
   {
     ...shape,
@@ -417,7 +417,7 @@ export const listSpecs: readonly CommandSpec[] = [
     arguments: [KEY, START, STOP],
     run: trim,
   },
-  popSpec("rpop", "right", "Takes the last elements of a list, and returns them"),
+  popSpec("rpop", "right", "Pops the last elements of a list"),
   {
     ...shape,
     ...two,
@@ -431,6 +431,6 @@ export const listSpecs: readonly CommandSpec[] = [
     arguments: SOURCE_AND_DESTINATION,
     run: rotate,
   },
-  pushSpec("rpush", "right", "Puts elements behind a list"),
+  pushSpec("rpush", "right", "Appends elements to a list"),
   pushIfPresentSpec("rpushx", "right", "Appends elements to a list if it exists"),
 ];

@@ -99,7 +99,7 @@ export const multiPopSpecs: readonly CommandSpec[] = [
     ...shape,
     name: "lmpop",
     group: "list",
-    summary: "Takes elements from the first of several lists that has any, and returns them",
+    summary: "Pops elements from the first non-empty list",
     arguments: multiPopArguments(LIST_ENDS),
     run: popping(List, LIST_ENDS, popElements),
   },
@@ -108,7 +108,7 @@ export const multiPopSpecs: readonly CommandSpec[] = [
     name: "zmpop",
     group: "sorted-set",
     summary:
-      "Takes the members with the lowest or highest scores from the first of several sorted sets that has any",
+      "Pops the members with the lowest or highest scores from the first non-empty sorted set",
     arguments: multiPopArguments(SCORE_ENDS),
     run: popping(SortedSet, SCORE_ENDS, popMembers),
   },

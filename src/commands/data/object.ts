@@ -46,26 +46,26 @@ export const objectSpec = {
     {
       ...shape,
       name: "object|encoding",
-      summary: "Tells how the value of a key is kept",
+      summary: "Returns the encoding of a value",
       parse: (args, db) => ({ kind: "object-encoding", db, key: args[2] ?? "" }),
     },
     {
       ...shape,
       name: "object|freq",
-      summary: "Tells how often a key is read, which is not counted here",
+      summary: "Requests the access frequency of a key, which Paxlock does not track",
       since: "4.0.0",
       parse: parseFrequency,
     },
     {
       ...shape,
       name: "object|idletime",
-      summary: "Tells the seconds since a key was last written",
+      summary: "Returns the seconds since a key was last written",
       parse: (args, db) => ({ kind: "object-idletime", db, key: args[2] ?? "" }),
     },
     {
       ...shape,
       name: "object|refcount",
-      summary: "Tells how many references to the value of a key there are",
+      summary: "Returns the reference count of a value",
       parse: (args, db) => ({ kind: "object-refcount", db, key: args[2] ?? "" }),
     },
     {

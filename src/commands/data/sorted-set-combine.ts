@@ -254,16 +254,16 @@ function showSpec(name: string, way: Way, summary: string): CommandSpec {
 }
 
 export const combineSpecs: readonly CommandSpec[] = [
-  showSpec("zdiff", "diff", "Returns the members of a sorted set that others do not have"),
-  storeSpec("zdiffstore", "diff", "Keeps what ZDIFF returns under a key"),
-  showSpec("zinter", "inter", "Returns the members that several sorted sets have"),
-  storeSpec("zinterstore", "inter", "Keeps the members that several sorted sets have"),
-  showSpec("zunion", "union", "Returns the members that any of several sorted sets has"),
-  storeSpec("zunionstore", "union", "Keeps the members that any of several sorted sets has"),
+  showSpec("zdiff", "diff", "Returns the difference of sorted sets"),
+  storeSpec("zdiffstore", "diff", "Stores the result of ZDIFF in a key"),
+  showSpec("zinter", "inter", "Returns the intersection of sorted sets"),
+  storeSpec("zinterstore", "inter", "Stores the result of ZINTER in a key"),
+  showSpec("zunion", "union", "Returns the union of sorted sets"),
+  storeSpec("zunionstore", "union", "Stores the result of ZUNION in a key"),
   {
     ...reads,
     name: "zintercard",
-    summary: "Counts the members that several sorted sets have",
+    summary: "Counts the members in the intersection of sorted sets",
     since: "7.0.0",
     arguments: [NUMBER_OF_KEYS, KEYS, COUNT_LIMIT],
     run: count,

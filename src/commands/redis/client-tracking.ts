@@ -144,7 +144,7 @@ export const cachingSpec = {
   arity: 3,
   onMove: "plain",
   allowed: ["tenant"],
-  summary: "Chooses whether the keys of the next command are tracked",
+  summary: "Enables or disables key tracking for the next command",
   since: "6.0.0",
   arguments: [oneOf("mode", [token("YES"), token("NO")])],
   plan: planCaching,
@@ -156,7 +156,7 @@ export const getredirSpec = {
   arity: 2,
   onMove: "plain",
   allowed: ["tenant"],
-  summary: "Returns the connection that is told of tracked keys instead",
+  summary: "Returns the ID of the connection that receives this connection's invalidations",
   since: "6.0.0",
   plan: (_, { tracking }) => answer(tracking?.redirect ?? -1),
 } as const satisfies CommandSpec;
@@ -167,7 +167,7 @@ export const trackingSpec = {
   arity: -3,
   onMove: "setting",
   allowed: ["tenant"],
-  summary: "Turns on or off that this connection is told when keys change that it has read",
+  summary: "Enables or disables key tracking",
   since: "6.0.0",
   complexity: "O(1). Some options may introduce additional complexity.",
   arguments: [
@@ -195,7 +195,7 @@ export const trackinginfoSpec = {
   arity: 2,
   onMove: "plain",
   allowed: ["tenant"],
-  summary: "Tells how this connection tracks keys",
+  summary: "Returns the tracking settings of this connection",
   since: "6.2.0",
   plan: (_, session) => planInfo(session),
 } as const satisfies CommandSpec;

@@ -183,7 +183,7 @@ export const clusterSpecs: readonly CommandSpec[] = [
     onMove: "plain",
     allowed: ["tenant"],
     flags: ["loading", "stale", "fast"],
-    summary: "Allows reads from a replica of a Redis Cluster; here each node serves all",
+    summary: "Has no effect, because every node serves reads",
   },
   {
     ...shape,
@@ -199,6 +199,6 @@ export const clusterSpecs: readonly CommandSpec[] = [
     onMove: "plain",
     allowed: ["tenant"],
     flags: ["fast"],
-    summary: "Follows an ASK redirection of a Redis Cluster; here there is none",
+    summary: "Has no effect, because Paxlock sends no ASK redirections",
   },
 ];

@@ -107,7 +107,7 @@ export const configSpec = {
       arity: -4,
       onMove: "tied",
       tips: ["request_policy:all_nodes", "response_policy:all_succeeded"],
-      summary: "Changes settings until the server stops: all of them, or none",
+      summary: "Changes settings atomically, until the server stops",
       complexity: "O(N) in the number of settings",
       history: [["7.0.0", "Takes several settings."]],
       arguments: [

@@ -98,7 +98,7 @@ export const evalSpecs: readonly CommandSpec[] = [
     onMove: "plain",
     allowed: ["tenant"],
     traits: ["may-write"],
-    summary: "Runs a Lua script that is loaded, by its SHA-1",
+    summary: "Runs a cached Lua script by its SHA-1",
     since: "2.6.0",
     arguments: [SHA1, ...REST],
     plan: (args, session, server) =>
@@ -109,7 +109,7 @@ export const evalSpecs: readonly CommandSpec[] = [
     name: "eval_ro",
     onMove: "plain",
     allowed: ["tenant"],
-    summary: "Runs a Lua 5.1 script that may not write",
+    summary: "Runs a read-only Lua 5.1 script",
     since: "7.0.0",
     arguments: [SCRIPT, ...REST],
     plan: (args, session, server) =>
@@ -120,7 +120,7 @@ export const evalSpecs: readonly CommandSpec[] = [
     name: "evalsha_ro",
     onMove: "plain",
     allowed: ["tenant"],
-    summary: "Runs a Lua script that is loaded and may not write, by its SHA-1",
+    summary: "Runs a cached, read-only Lua script by its SHA-1",
     since: "7.0.0",
     arguments: [SHA1, ...REST],
     plan: (args, session, server) =>

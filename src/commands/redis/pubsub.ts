@@ -325,8 +325,7 @@ export const pubsubSpecs: readonly CommandSpec[] = [
     channels: ONE_CHANNEL,
     arity: 3,
     flags: ["pubsub", "loading", "stale", "fast"],
-    summary:
-      "Sends a message to the subscribers of a channel on all nodes; counts those of this node",
+    summary: "Publishes a message on all nodes. Returns the number of subscribers on this node",
     complexity: "O(N+M) in the numbers of subscribers of the channel and of patterns",
     arguments: [
       { name: "channel", type: "string" },
@@ -346,7 +345,7 @@ export const pubsubSpecs: readonly CommandSpec[] = [
     flags: ["pubsub", "loading", "stale", "fast"],
     keySpecs: [keyAt(1, ["not_key"])],
     summary:
-      "Sends a message to the subscribers of a shard channel on all nodes; counts those of this node",
+      "Publishes a message to a shard channel on all nodes. Returns the number of subscribers on this node",
     complexity: "O(N) in the number of subscribers of the shard channel",
     arguments: [SHARD_CHANNEL, { name: "message", type: "string" }],
     plan: (args) => planPublish(args, true),

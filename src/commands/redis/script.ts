@@ -77,7 +77,7 @@ export const scriptSpec = {
   ...CONTAINER,
   name: "script",
   group: "scripting",
-  summary: "Commands for the scripts that EVALSHA can name",
+  summary: "Commands for the script cache",
   since: "2.6.0",
   subcommands: [
     {
@@ -101,7 +101,7 @@ export const scriptSpec = {
       onMove: "plain",
       allowed: ["tenant"],
       tips: ["request_policy:all_shards", "response_policy:agg_logical_and"],
-      summary: "Tells which of the given scripts are loaded",
+      summary: "Checks which of the given scripts are cached",
       since: "2.6.0",
       complexity: "O(N) in the number of hashes",
       arguments: [{ name: "sha1", type: "string", multiple: true }],
@@ -113,7 +113,7 @@ export const scriptSpec = {
       arity: -2,
       onMove: "tied",
       tips: ["request_policy:all_nodes", "response_policy:all_succeeded"],
-      summary: "Forgets all scripts",
+      summary: "Clears the script cache",
       since: "2.6.0",
       history: [["6.2.0", "Options ASYNC and SYNC."]],
       arguments: [

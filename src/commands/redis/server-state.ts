@@ -96,8 +96,7 @@ export const serverStateSpecs: readonly CommandSpec[] = [
     flags: ["loading", "stale", "fast"],
     categories: ["admin", "dangerous"],
     tips: ["nondeterministic_output"],
-    summary:
-      "Returns the Unix time of the last checkpoint; what came after it is in the log on disk",
+    summary: "Returns the Unix time of the last checkpoint. Later writes are stored in the log",
     since: "1.0.0",
     plan: (_args, _session, server) => answer(server.lastCheckpointSeconds()),
   },

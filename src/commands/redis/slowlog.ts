@@ -59,7 +59,7 @@ export const slowlogSpec = {
       arity: -2,
       onMove: "plain",
       tips: ["request_policy:all_nodes", "nondeterministic_output"],
-      summary: "Returns the newest entries of the log",
+      summary: "Returns the newest entries of the slow log",
       complexity: "O(N) in the number of entries",
       history: [["4.0.0", "Address and name of the client."]],
       arguments: [{ name: "count", type: "integer", optional: true }],
@@ -70,7 +70,7 @@ export const slowlogSpec = {
       name: "slowlog|len",
       onMove: "plain",
       tips: ["request_policy:all_nodes", "response_policy:agg_sum", "nondeterministic_output"],
-      summary: "Counts the entries of the log",
+      summary: "Counts the entries of the slow log",
       plan: (_args, _session, server) => answer(server.slowLog().length),
     },
     {
@@ -78,7 +78,7 @@ export const slowlogSpec = {
       name: "slowlog|reset",
       onMove: "tied",
       tips: ["request_policy:all_nodes", "response_policy:all_succeeded"],
-      summary: "Forgets all entries of the log",
+      summary: "Clears the slow log",
       complexity: "O(N) in the number of entries",
       plan: (_args, _session, server) => {
         server.resetSlowLog();
