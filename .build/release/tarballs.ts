@@ -8,12 +8,13 @@ import { ManagedProcess } from "../../test/support/managed-process.ts";
 import { paxlockCommand } from "../../test/support/paxlock-process.ts";
 import { freePortRange } from "../../test/support/ports.ts";
 import { withTemporaryDirectory } from "../../test/support/temporary-directory.ts";
-import { run } from "./stages.ts";
+import { succeeds } from "./stages.ts";
 
 /** Writes both tarballs and `SHA256SUMS` to `directory`, and returns the paths of the tarballs. */
 export function buildTarballs(version: string, directory: string): string[] {
   const names = [`paxlock-${version}.tgz`, `paxlock-client-${version}.tgz`];
-  run("npm pack --loglevel=warn && npm run pack:client --loglevel=warn");
+  if (!succeeds("npm pack --loglevel=warn && npm run pack:client --loglevel=warn"))
+    throw new Error("npm pack failed");
   rmSync(directory, { recursive: true, force: true });
   mkdirSync(directory, { recursive: true });
   const sums = names.map(
