@@ -124,6 +124,7 @@ async function checkRecordedLocks(client: RespClient): Promise<void> {
   const state = await until("the events are stored", async () => {
     const { events } = await ask(client, "KEY", "job:long");
     const answer = await ask(client, "KEY", "job:rw", "AT", now);
+    if (codesOf(answer).includes("not-exported")) return null;
     return events.length > 0 && answer.waiters.length > 0 ? answer : null;
   });
   await until("idle groups cause no warning", async () => {
