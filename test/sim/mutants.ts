@@ -1908,6 +1908,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "server/streams/stream-ties.ts",
     find: "if (!this.#isSupported) return start();",
     replace: "return start();",
+    known: "mutant-16",
     flags: DELAYS,
   },
   {
@@ -1915,6 +1916,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "agent/stream.ts",
     find: "this.#answered >= this.#tiedThrough && ",
     replace: "",
+    known: "mutant-5",
     flags: DELAYS,
   },
   {
