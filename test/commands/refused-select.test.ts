@@ -71,6 +71,34 @@ suite("commands/refused-select", (test) => {
     }
   });
 
+  test("a script of an older tenant cannot flush after a refused SELECT, and keeps its permissions", () => {
+    for (const rules of ["+@all", "-del"]) {
+      const { cluster } = setUp(FEATURES.strictSelect - 1);
+      cluster.run(`ACL SETUSER shop-user ${rules}`);
+      const session = cluster.login("shop-user");
+      const call = (...args: string[]): string =>
+        cluster.text(["EVAL", "return redis.call(unpack(ARGV))", "0", ...args], session);
+      cluster.run("SELECT 1", session);
+      assert.match(call("flushdb"), "can't run this command");
+      assert.is(call("get", "job"), "me");
+      assert.is(call("publish", "news", "x"), "0");
+      assert.match(call("del", "other"), rules === "-del" ? /can't run this command/ : /^0$/);
+      cluster.run("SELECT 0", session);
+      assert.is(call("flushdb"), "OK");
+    }
+  });
+
+  test("a SELECT before the login to a tenant counts as refused", () => {
+    const rest = "AUTH shop-user x,FLUSHDB";
+    for (const lines of [`SELECT 1,${rest}`, `SELECT 1,MULTI,${rest},EXEC`]) {
+      const { cluster, send } = setUp();
+      const session = fakeSession();
+      const replies = lines.split(",").map((line) => cluster.run(line, session));
+      assert.match(JSON.stringify(replies), REFUSED);
+      assert.is(send("GET job"), '"me"');
+    }
+  });
+
   test("RESET and a login without a tenant end the restriction", () => {
     for (const line of ["RESET", "AUTH default x"]) {
       const { send } = setUp();

@@ -19,6 +19,17 @@ export function noteSelect([, index = "0"]: readonly string[], session: Session)
     session.isSelectRefused = session.db >= DATABASES && index !== "0";
 }
 
+/** Call this before a login moves the session into or out of a tenant. In Redis, it would keep its selected database. */
+export function noteLogin(session: Session, db: number): void {
+  const hasSelected = session.isSelectRefused || (session.db > 0 && session.db < DATABASES);
+  session.isSelectRefused = hasSelected && isTenantDatabase(db);
+}
+
+/** Returns the ACL rules for the commands of a script, or undefined if it may run all of them. */
+export function scriptAccess({ access, isSelectRefused }: Session): string | undefined {
+  return isSelectRefused ? `${access?.text ?? "~* &* +@all"} -flushdb` : access?.text;
+}
+
 /**
  * Checks a command that follows a refused SELECT. Where earlier releases let an application work this way, only FLUSHDB
  * is rejected. Channels belong to no database in Redis, so they stay usable.

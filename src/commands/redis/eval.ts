@@ -1,4 +1,5 @@
 /** EVAL, EVALSHA, EVAL_RO and EVALSHA_RO. A script runs in the group that owns its keys. */
+import { scriptAccess } from "../access/refused-select.ts";
 import { parseInteger } from "../arguments.ts";
 import * as errors from "../error-replies.ts";
 import type { Plan } from "../plan.ts";
@@ -16,12 +17,7 @@ interface Form {
 }
 
 /** As in Redis, the length of the hash is checked before the number of keys. */
-function planEval(
-  args: readonly string[],
-  { access }: Session,
-  server: ServerPort,
-  form: Form,
-): Plan {
+function planEval(args: readonly string[], session: Session, server: ServerPort, form: Form): Plan {
   const script = args[1] ?? "";
   if (form.byHash && script.length !== SHA1_DIGITS) return answer(errors.NO_SCRIPT);
   const count = parseInteger(args[2] ?? "");
@@ -36,7 +32,7 @@ function planEval(
     keys: args.slice(3, keysEnd),
     args: args.slice(keysEnd),
     readOnly: form.readOnly,
-    access: access?.text,
+    access: scriptAccess(session),
   };
 }
 

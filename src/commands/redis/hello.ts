@@ -6,6 +6,7 @@ import { askForUser } from "../access/acl.ts";
 import { contextOf } from "../access/acl-log.ts";
 import type { User } from "../access/acl-user.ts";
 import { DEFAULT_USER, defaultUser, findUser, needsLogin } from "../access/acl-user.ts";
+import { noteLogin } from "../access/refused-select.ts";
 import { isWord, parseInteger } from "../arguments.ts";
 import { nameError } from "./client-names.ts";
 import * as errors from "../error-replies.ts";
@@ -97,7 +98,11 @@ export function previewLogin(args: readonly string[], draft: Session, server: Se
   if ("kind" in login || login.user === null) return;
   const user = findUser(login.user, server);
   if (user === null || !user.accepts(login.password, server) || isKeptOut(user, draft)) return;
-  if (user.tenant !== null || isTenantDatabase(draft.db)) draft.db = user.tenant?.db ?? 0;
+  if (user.tenant !== null || isTenantDatabase(draft.db)) {
+    const db = user.tenant?.db ?? 0;
+    noteLogin(draft, db);
+    draft.db = db;
+  }
   draft.authenticated = true;
   draft.access = user.bounds;
 }
@@ -113,8 +118,8 @@ export function enterDatabase(session: Session, db: number, server: ServerPort):
   server.pubsub.leaveAll(session);
   server.monitors.stop(session);
   server.locks.endSession(session);
+  noteLogin(session, db);
   session.db = db;
-  session.isSelectRefused &&= isTenantDatabase(db);
 }
 
 function parseAuth(
