@@ -25,6 +25,9 @@ export const RELEASE_RESERVE_KEYS = 1_024;
 /** The reserve for releases lies above the one for field TTLs, which acquisitions can use up. */
 export const RESERVES_BYTES = FIELD_LEASE_RESERVE_BYTES + 512 * RELEASE_RESERVE_KEYS;
 
+/** The part of the reserve that permits may use. It is small, because a push may also add a job to a queue. */
+export const PERMIT_RESERVE = { keys: RELEASE_RESERVE_KEYS / 2, bytes: 256 * 1024 } as const;
+
 /** Two copies of the state must still fit in the heap, see `STATE_HEAP_SHARE`. */
 const MEMORY_RESERVE_FACTOR = 1.125;
 
@@ -36,10 +39,10 @@ export function memoryCeiling(bytesMax: number): number {
   return MEMORY_RESERVE_FACTOR * (bytesMax + RESERVES_BYTES);
 }
 
-/** Returns the usage that releases may reach under a tenant's LOCKS and BYTES. */
+/** Returns the usage that releases may reach under a tenant's LOCKS and BYTES. Each lock has room for one marker. */
 export function tenantCeiling(keys: number, bytes: number): { keys: number; bytes: number } {
   return {
-    keys: TENANT_RESERVE_FACTOR * keys + RELEASE_RESERVE_KEYS,
+    keys: 2 * keys + RELEASE_RESERVE_KEYS,
     bytes: TENANT_RESERVE_FACTOR * bytes + RESERVES_BYTES,
   };
 }

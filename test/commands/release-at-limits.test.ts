@@ -209,6 +209,45 @@ suite("commands/release at limits", (test) => {
     }
   });
 
+  test("only a short element for a short list passes as a permit, and permits leave room for markers", () => {
+    for (const resource of FILLED) {
+      const client = new Client(resource);
+      client.send("HSET job me 2");
+      client.fill();
+      for (const data of ["RPUSH new a b", `RPUSH new ${"x".repeat(65)}`, writes("rpush new a")])
+        assert.not(client.accepts(data));
+      let lists = 0;
+      while (lists < 2_000 && client.accepts(`RPUSH list:${lists} permit`)) lists += 1;
+      assert.ok(lists >= 512 && lists < 2_000, String(lists));
+      assert.ok(client.accepts(writes("hincrby job me -1", "set done 1 px 1000")));
+    }
+    const client = new Client({ tenant: "BYTES 1" });
+    for (let job = 0; job < 300; job += 1) client.send("RPUSH queue job");
+    assert.is(client.send("LLEN queue"), 256);
+  });
+
+  test("all locks of a full tenant can be released at once", () => {
+    const locks = Array.from({ length: 2_500 }, (_, index) => `job:${index}`);
+    for (const [take, ...release] of [
+      ["SET # me NX", "LPUSH signal:# 1", "PEXPIRE signal:# 1000", "DEL #"],
+      ["HSET # me 2", "HINCRBY # me -1", "SET latch:# 0 PX 18000"],
+    ] as const) {
+      const client = new Client({ tenant: `LOCKS ${locks.length}` });
+      for (const lock of locks) assert.ok(client.accepts(take.replace("#", lock)));
+      for (const lock of locks)
+        assert.ok(client.accepts({ multi: release.map((line) => line.replace("#", lock)) }), lock);
+    }
+  });
+
+  test("a field gets its TTL although other groups have exceeded BYTES since HSETNX", () => {
+    const client = new Client({ tenant: "BYTES 4000000" });
+    for (let key = 0; key < 6; key += 1) client.send(`SETRANGE data:${key} 500000 x`);
+    assert.is(client.send("HSETNX job task 1"), 1);
+    const tenant = client.session.db;
+    client.node.apply({ kind: "tenant-usage", tenant, locks: 0, waiters: 0, bytes: 4e6 });
+    assert.equal(client.send("HEXPIRE job 30 FIELDS 1 task"), [1]);
+  });
+
   test("a limit that is lowered far below the usage leaves a full reserve", () => {
     const client = new Client({ tenant: "LOCKS 1" });
     client.send("HSET job me 100000");
@@ -244,6 +283,7 @@ suite("commands/release at limits", (test) => {
     client.fill();
     assert.not(client.accepts(writes("rpush wake 1", "del filler:1")));
     assert.not(client.accepts("INCR count"));
+    assert.not(client.accepts("RPUSH permits 1"));
     client.loadScripts(LOADED_SCRIPTS_MAX);
     assert.match(String(textOf(client.send(writes("del count")))), "SCRIPT FLUSH");
   });

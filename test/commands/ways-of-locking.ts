@@ -48,6 +48,7 @@ function way(take: Request, renew: Request | null, ...release: readonly Request[
 const SET_NX = "SET job me NX PX 30000";
 const EXTEND = "pexpire job 30000";
 const NOW = 1_700_000_000_000;
+const PURGE = `zremrangebyscore job -inf ${NOW - 1}`;
 const LATCH = "redisson_unlock_latch:{job}:4f1c";
 const READER = "{job}:me:1:rwlock_timeout";
 
@@ -113,7 +114,8 @@ export const WAYS_OF_LOCKING: Readonly<Record<string, WayOfLocking>> = {
     script("Spring obtain", "me 30000"),
     writes("unlink job", "publish registry job"),
   ),
-  ShedLock: way(
+  ShedLock: way(SET_NX, "SET job me XX PX 30000", "DEL job"),
+  "a renewal that rewrites a timestamp": way(
     "SET job ADDED:2024-05-01T10:00:00Z@host NX PX 30000",
     "SET job ADDED:2024-05-01T10:00:15.250Z@host XX PX 30000",
     "DEL job",
@@ -145,9 +147,10 @@ export const WAYS_OF_LOCKING: Readonly<Record<string, WayOfLocking>> = {
     ofSemaphore("multiSemaphore", "release", "2 me"),
   ),
   "Symfony Lock": way(
-    writes(`zadd job ${NOW} me`, `zadd job ${NOW} __write__`, EXTEND),
+    writes(PURGE, `zadd job ${NOW} me`, `zadd job ${NOW} __write__`, EXTEND),
     writes(`zadd job ${NOW + 1} me`, `zadd job ${NOW + 1} __write__`, EXTEND),
     writes("zrem job me", "zrem job __write__"),
+    writes(PURGE),
   ),
   Huey: {
     holds: [
@@ -197,6 +200,21 @@ export const WAYS_OF_LOCKING: Readonly<Record<string, WayOfLocking>> = {
     ...way("HINCRBY job free -1", null, "HINCRBY job free 1"),
     setUp: "HSET job free 10",
     free: ["HGET job free", "10"],
+  },
+  "the last permit of a list": {
+    ...way("LPOP job", null, "RPUSH job permit"),
+    setUp: "RPUSH job permit",
+    free: ["LLEN job", 1],
+  },
+  "one of several permits in a list": {
+    ...way("RPOP job", null, "LPUSH job permit"),
+    setUp: "RPUSH job permit permit",
+    free: ["LLEN job", 2],
+  },
+  "a permit that moves between lists": {
+    ...way("LMOVE job taken LEFT LEFT", null, "LMOVE taken job LEFT LEFT"),
+    setUp: "RPUSH job permit",
+    free: ["LLEN job", 1],
   },
   "a transaction that returns a permit to a list": {
     ...way("HSET job permit 1", null, { multi: ["LPUSH available permit", "HDEL job permit"] }),

@@ -42,6 +42,11 @@ suite("server/rate-excess", (test) => {
     ]);
   });
 
+  test("a push that may return a permit is delayed, and any other is refused", () => {
+    assertAll("delay", ["RPUSH k permit", "LPUSH k permit"]);
+    assertAll("refuse", ["RPUSH k a b", `LPUSH k ${"x".repeat(65)}`]);
+  });
+
   test("acquisitions and reads are refused", () => {
     assertAll("refuse", [
       ...[

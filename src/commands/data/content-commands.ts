@@ -87,6 +87,8 @@ export interface Growth {
   readonly bytes: number;
   /** See `WriteLimits.isRewrite`. */
   readonly isRewrite?: boolean;
+  /** See `WriteLimits.admitsPermit`. */
+  readonly isPermit?: boolean;
 }
 
 export const NO_GROWTH: Growth = { size: 0, bytes: 0 };
@@ -125,8 +127,15 @@ export function apply<T extends Content>(
   if (growth.bytes > 0) {
     const grown = { size: value.size + growth.size, bytes: value.bytes + growth.bytes };
     const { bytes } = growth.isRewrite === true ? value : grown;
-    const refusal = growthError(place, grown) ?? keyspace.limits.checkValue(db, key, item, bytes);
-    if (refusal !== null) return refusal;
+    const tooLong = growthError(place, grown);
+    if (tooLong !== null) return tooLong;
+    const { limits } = keyspace;
+    const refusal = limits.checkValue(db, key, item, bytes);
+    if (
+      refusal !== null &&
+      !(growth.isPermit === true && limits.admitsPermit(db, key, item, bytes))
+    )
+      return refusal;
   }
   const target = item ?? keyspace.createContent(db, key, value);
   // Lock scripts use ZREMRANGEBYSCORE to remove the members whose lease has expired.

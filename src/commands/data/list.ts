@@ -24,12 +24,22 @@ type End = "left" | "right";
 /** The prefixes of event names such as `lpush` and `rpop`. */
 const LETTERS = { left: "l", right: "r" } as const;
 
+/** A longer element or list belongs to a queue, and not to a semaphore. Changing these needs a feature level. */
+const PERMIT_BYTES_MAX = 64;
+const PERMITS_MAX = 256;
+
+/** True if pushing these elements may release a semaphore that is a list of permits. */
+export function mayBePermit(items: readonly string[]): boolean {
+  return items.length === 1 && (items[0] as string).length <= PERMIT_BYTES_MAX;
+}
+
 function push(place: Place<List>, end: End, items: readonly string[]): Reply {
   const { value: list } = place;
   const added = end === "left" ? [...items].reverse() : items;
   const at = end === "left" ? 0 : list.size;
   const event = `${LETTERS[end]}push`;
-  const growth = { size: items.length, bytes: bytesOf(items) };
+  const isPermit = list.size < PERMITS_MAX && mayBePermit(items);
+  const growth = { size: items.length, bytes: bytesOf(items), isPermit };
   return apply(place, event, growth, (record) => record(list.splice(at, 0, added))) ?? list.size;
 }
 

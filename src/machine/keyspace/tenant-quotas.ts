@@ -92,6 +92,13 @@ export class TenantQuotas {
     return Math.max(left, bounds.isExact ? 0 : bounds[quota]);
   }
 
+  /** Returns the part of BYTES that this group cannot use because other groups do. */
+  bytesCeded(db: number): number {
+    const bounds = this.#host.level < FEATURES.pooledQuotas ? null : this.boundsOf(db);
+    if (bounds === null || bounds.total.bytes === Infinity) return 0;
+    return Math.max(0, bounds.total.bytes - this.limitOf(db, bounds, "bytes"));
+  }
+
   errorOf(bounds: TenantBounds, quota: Quota): ErrorReply {
     if (this.#host.level < FEATURES.pooledQuotas) return ERRORS[quota](bounds);
     const error = ERRORS[quota]({ ...bounds.total, name: bounds.name, groups: 1 });

@@ -24,7 +24,13 @@ import { lockOf } from "../locks/lock-facts.ts";
 import type { Lock } from "../locks/lock-records.ts";
 import type { Ownership } from "../moves/ownership.ts";
 import { isRedlockDatabase, isTenantDatabase } from "../namespace.ts";
-import { bytesOf, memoryCeiling, RELEASE_RESERVE_KEYS, RESERVES_BYTES } from "../state-bytes.ts";
+import {
+  bytesOf,
+  memoryCeiling,
+  PERMIT_RESERVE,
+  RELEASE_RESERVE_KEYS,
+  RESERVES_BYTES,
+} from "../state-bytes.ts";
 import type { Item } from "./item.ts";
 import { sizeOf } from "./item.ts";
 import { addedKeys, markerBytesMax } from "./net-effect.ts";
@@ -44,6 +50,13 @@ interface LimitedState extends VoteStore {
   readonly collections: { settle(): void };
   waitersIn(db: number): number;
 }
+
+interface Amount {
+  readonly keys: number;
+  readonly bytes: number;
+}
+
+const NO_RESERVE: Amount = { keys: 0, bytes: 0 };
 
 const NO_USAGE: UndoJournal["before"] = { stateBytes: 0, tenantKeys: 0, tenantBytes: 0 };
 
@@ -173,21 +186,17 @@ export class WriteLimits {
     return errors.STATE_TOO_LARGE;
   }
 
-  /** Checks additional keys and bytes against the tenant's quota, which may be exceeded by `reserveBytes`. */
-  checkTenant(
-    db: number,
-    more: { readonly keys: number; readonly bytes: number },
-    reserveBytes = 0,
-  ): ErrorReply | null {
+  /** Checks additional keys and bytes against the tenant's quota, which may be exceeded by `reserve`. */
+  checkTenant(db: number, more: Amount, reserve = NO_RESERVE): ErrorReply | null {
     if (!isTenantDatabase(db) || (more.keys <= 0 && more.bytes <= 0)) return null;
     const { quotas } = this.#state;
     const bounds = quotas.boundsOf(db);
     if (bounds === null) return errors.TENANT_GONE;
     const { tenantKeys, tenantBytes } = this.#reusable;
-    const keysMax = Math.max(quotas.limitOf(db, bounds, "locks"), tenantKeys);
+    const keysMax = Math.max(quotas.limitOf(db, bounds, "locks"), tenantKeys) + reserve.keys;
     if (more.keys > 0 && quotas.keysOf(db) + more.keys > keysMax)
       return quotas.errorOf(bounds, "locks");
-    const bytesMax = Math.max(quotas.limitOf(db, bounds, "bytes"), tenantBytes) + reserveBytes;
+    const bytesMax = Math.max(quotas.limitOf(db, bounds, "bytes"), tenantBytes) + reserve.bytes;
     const isOver = more.bytes > 0 && quotas.bytesOf(db) + more.bytes > bytesMax;
     return isOver ? quotas.errorOf(bounds, "bytes") : null;
   }
@@ -219,6 +228,22 @@ export class WriteLimits {
   isRewrite(length: number, growth: number): boolean {
     if (growth <= 0 || growth > REWRITE_GROWTH_MAX || length > REWRITE_BYTES_MAX) return false;
     return this.#state.level >= FEATURES.releaseReserve && this.checkReserve(growth) === null;
+  }
+
+  /**
+   * True if the reserve admits a push that {@link checkValue} has refused, and that may return a semaphore's permit. A
+   * script or transaction is judged by its net effect instead.
+   */
+  admitsPermit(db: number, key: string, item: Item | null, listBytes: number): boolean {
+    const state = this.#state;
+    if (state.level < FEATURES.releaseReserve || state.undo.journal !== null) return false;
+    if (isRedlockDatabase(db) || key.length > KEY_BYTES_MAX) return false;
+    const more = { keys: item === null ? 1 : 0, bytes: growthOf(key, item, listBytes) };
+    return (
+      (item !== null || state.database(db).size < this.#databaseKeysMax + PERMIT_RESERVE.keys) &&
+      this.checkGrowth(more.bytes, -PERMIT_RESERVE.bytes) === null &&
+      this.checkTenant(db, more, PERMIT_RESERVE) === null
+    );
   }
 
   /**
@@ -289,7 +314,9 @@ export class WriteLimits {
   /** Checks the memory for new field TTLs. Without the reserve, HSETNX could take a lock whose HEXPIRE then fails. */
   checkFieldLeases(db: number, bytes: number): ErrorReply | null {
     const reserve = FIELD_LEASE_RESERVE_BYTES;
-    return this.checkGrowth(bytes, -reserve) ?? this.checkTenant(db, { keys: 0, bytes }, reserve);
+    // Acquisitions in other groups must not use up this reserve.
+    const own = { keys: 0, bytes: reserve + this.#state.quotas.bytesCeded(db) };
+    return this.checkGrowth(bytes, -reserve) ?? this.checkTenant(db, { keys: 0, bytes }, own);
   }
 
   /** Checks `more` additional waiters against the tenant's quota. */

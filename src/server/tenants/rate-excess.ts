@@ -1,4 +1,5 @@
 /** Decides what happens to a command above its tenant's RATE. Nothing that may renew or release a lock is refused. */
+import { mayBePermit } from "../../commands/data/list.ts";
 import type { Plan } from "../../commands/plan.ts";
 import type { Session } from "../../commands/session.ts";
 import { lookup } from "../../commands/table.ts";
@@ -18,12 +19,19 @@ export function excessOf(plan: Plan, session: Pick<Session, "lastCommand" | "wat
   if (session.lastCommand === "exec") return "delay";
   if (kind === "operation") {
     if (isUpkeep(plan.operation)) return "admit";
+    if (mayReturnPermit(plan.operation)) return "delay";
     // WATCH and the reads after it may check the owner before a release.
     return session.watched === null ? "refuse" : "delay";
   }
   if (session.lastCommand === "lock.cancel") return "admit";
   // A library loads its release script when it first needs it.
   return session.lastCommand.startsWith("script|") ? "delay" : "refuse";
+}
+
+function mayReturnPermit(operation: Operation): boolean {
+  if (operation.kind !== "command") return false;
+  const name = lookup(operation.args)?.spec.name;
+  return (name === "lpush" || name === "rpush") && mayBePermit(operation.args.slice(2));
 }
 
 function isUpkeep(operation: Operation): boolean {
