@@ -267,11 +267,14 @@ suite("commands/release at limits", (test) => {
     assert.ok(bytes <= memoryCeiling(memoryCeiling(bytesMax)));
   });
 
-  test("LEASE exempts the collections that a release writes, but no string", () => {
+  test("LEASE exempts a release's own collection and its lists, but no other lock", () => {
     const client = new Client({ tenant: "LEASE 500" });
     client.send(writes("hset job me 2", "pexpire job 500"));
     assert.not(client.accepts(writes("hincrby job me 1", "pexpire job 30000")));
     assert.not(client.accepts(writes("del job", "set next me px 501")));
+    assert.not(client.accepts(writes("del job", "hset next me 1", "pexpire next 600000")));
+    client.send(writes("zadd other 1 me", "pexpire other 500"));
+    assert.not(client.accepts(writes("del job", "pexpire other 600000")));
     assert.ok(client.accepts(writes("hincrby job me -1", "pexpire job 30000")));
     assert.ok(client.accepts(writes("rpush wake 1", "pexpire wake 1000", "del job")));
   });

@@ -6,7 +6,8 @@
  * - If a rejected TTL was meant for a key or field that has none, that key or field gets the longest lease. The client
  *   still receives the error, because it must not rely on the lease that it requested.
  *
- * A release (`net-effect.ts`) may give a collection any TTL: a nested unlock sets the lease again, and a list is a marker.
+ * A release (`net-effect.ts`) may give any TTL to a list, which is a marker, and to the collection that it releases,
+ * because a nested unlock sets the lease again.
  */
 import type { Millis } from "../../base/ids.ts";
 import { NameMap, NameSet } from "../../base/name-map.ts";
@@ -17,7 +18,7 @@ import { hasSharedHolders, lastDeadline } from "../locks/lock-facts.ts";
 import type { Database } from "./database.ts";
 import { Hash } from "./hash.ts";
 import type { Item } from "./item.ts";
-import { markerBytesMax } from "./net-effect.ts";
+import { releasedKeysAndLists } from "./net-effect.ts";
 import type { TenantQuotas } from "./tenant-quotas.ts";
 import type { UndoJournal } from "./undo-journal.ts";
 import type { ContentChange } from "./value-type.ts";
@@ -103,16 +104,15 @@ export class LeaseLimit {
   /** Checks the TTLs that a script or transaction has left. After an error, roll it back and call {@link afterRejection}. */
   checkAtEnd(): ErrorReply | null {
     if (this.#unchecked.size === 0) return null;
-    const error = this.#firstError(false);
+    const error = this.#firstError();
     const { level, undo } = this.#keyspace;
     if (error === null || level < FEATURES.releaseReserve) return error;
-    const isRelease = markerBytesMax(this.#keyspace, undo.journal?.records ?? []) > 0;
-    return isRelease ? this.#firstError(true) : error;
+    return this.#firstError(releasedKeysAndLists(this.#keyspace, undo.journal?.records ?? []));
   }
 
-  #firstError(isRelease: boolean): ErrorReply | null {
+  #firstError(exempt?: ReadonlySet<Item>): ErrorReply | null {
     for (const unchecked of this.#unchecked.values()) {
-      const error = this.#errorOf(unchecked, isRelease);
+      const error = this.#errorOf(unchecked, exempt);
       if (error !== null) return error;
     }
     return null;
@@ -130,11 +130,14 @@ export class LeaseLimit {
     if (this.#longExpiries.length > 0) this.#longExpiries = [];
   }
 
-  #errorOf({ db, key, includesKey, fields }: Unchecked, isRelease = false): ErrorReply | null {
+  #errorOf(
+    { db, key, includesKey, fields }: Unchecked,
+    exempt?: ReadonlySet<Item>,
+  ): ErrorReply | null {
     const item = this.#keyspace.database(db).get(key);
     if (item === undefined) return null;
     const { content } = item;
-    const isExempt = isRelease && content !== null;
+    const isExempt = exempt?.has(item) === true && content !== null;
     const deadlines = includesKey && !isExempt ? [lastDeadline(item)] : [];
     if (content instanceof Hash) {
       for (const field of fields)

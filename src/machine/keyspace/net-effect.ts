@@ -43,6 +43,16 @@ export function markerBytesMax(keys: Keys, records: readonly UndoRecord[]): numb
   return holds > 0 ? 0 : bytes;
 }
 
+/** Returns the lists and the keys that have lost holds, or nothing if the script or transaction is not a release. */
+export function releasedKeysAndLists(keys: Keys, records: readonly UndoRecord[]): Set<Item> {
+  const items = new Set<Item>();
+  if (markerBytesMax(keys, records) === 0) return items;
+  for (const [item, change] of holdChanges(keys, records)) if (change < 0) items.add(item);
+  for (const record of records)
+    if ("item" in record && record.item.content?.type === "list") items.add(record.item);
+  return items;
+}
+
 /** Returns the number of keys that were created in a database, less those that were deleted. */
 export function addedKeys(db: number, records: readonly UndoRecord[]): number {
   let added = 0;
