@@ -82,7 +82,11 @@ async function measureNodes(
     }
     const elapsed = (performance.now() - startMs) / 1_000;
     const busiest = Math.max(...cpuSeconds().map((after, index) => after - (before[index] ?? NaN)));
-    if (fleet.closed > 0) throw new Error(`${fleet.closed} subscribers were disconnected`);
+    const { closed } = fleet;
+    if (closed.length > 0)
+      throw new Error(
+        `${closed.length} subscribers were closed: ${[...new Set(closed)].join("; ")}`,
+      );
     record(
       `idle agents: share of a core that the busiest node needs for ${thousands(agents)}`,
       (100 * busiest) / elapsed,

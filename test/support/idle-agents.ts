@@ -10,6 +10,7 @@ import {
   SYSTEM_PORTS,
 } from "../../src/client/connector/sockets.ts";
 import { VERSION } from "../../src/config/version.ts";
+import { untilWith } from "./until.ts";
 
 export interface IdleAgentOptions {
   readonly host: string;
@@ -25,13 +26,15 @@ export interface IdleAgentOptions {
  */
 const TIMER_MS = 1_000;
 
+const until = untilWith({ everyMs: 50 });
+
 const ignore = (): void => undefined;
 
 export class IdleAgents {
   /** The writes of all agents to their links. */
   writes = 0;
-  /** The subscribers whose connection has closed. */
-  closed = 0;
+  /** The reason for each subscriber that its agent has closed. */
+  readonly closed: string[] = [];
   readonly #agents: Agent[] = [];
 
   /** Resolves when the subscription has been answered or its connection has closed. */
@@ -48,7 +51,9 @@ export class IdleAgents {
         },
         identity: { host, version: VERSION },
         login: () => login,
-        report: ignore,
+        report: (event) => {
+          if (event.kind === "connection-closed") this.closed.push(event.reason);
+        },
         dial: (address, events) => {
           const socket = dialNode(address, tls);
           const pipe = pipeOf(socket);
@@ -58,11 +63,12 @@ export class IdleAgents {
       },
     );
     this.#agents.push(agent);
+    await until(
+      `${host} has its links`,
+      () => agent.selfReport().usableNodes.length === ports.length,
+    );
     await new Promise<void>((resolve) => {
-      const close = (): void => {
-        this.closed += 1;
-        resolve();
-      };
+      const close = (): void => resolve();
       const pipe: Pipe = {
         write: () => (resolve(), true),
         close,
@@ -72,7 +78,7 @@ export class IdleAgents {
         resume: ignore,
       };
       // A new agent uses the first node that answers, and changes to its preferred one within this time.
-      setTimeout(() => agent.accept(pipe, 0).data(Buffer.from("SUBSCRIBE unlocks\r\n")), 400);
+      setTimeout(() => agent.accept(pipe, 0).data(Buffer.from("SUBSCRIBE unlocks\r\n")), 250);
     });
     leastMs = TIMER_MS;
   }
@@ -84,7 +90,7 @@ export class IdleAgents {
       while (started < count)
         await this.add({ ...options, host: `app-${String((started += 1)).padStart(4, "0")}` });
     };
-    await Promise.all(Array.from({ length: 16 }, addInTurn));
+    await Promise.all(Array.from({ length: 8 }, addInTurn));
   }
 
   destroy(): void {
