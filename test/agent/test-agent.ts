@@ -26,6 +26,7 @@ export async function withTestAgent(
   const clients: RespClient[] = [];
   let isDeaf = false;
   let greetings = 0;
+  let ticks = 0;
   // The agent's time passes only while it has no node, so that a busy machine causes no move of its own.
   let hasNode = (): boolean => false;
   let [nowMs, readAtMs] = [0, performance.now()];
@@ -37,6 +38,10 @@ export async function withTestAgent(
   const agent = new Agent(ports.map(String), {
     ...SYSTEM_PORTS,
     clock: { monotonicMs },
+    scheduler: {
+      ...SYSTEM_PORTS.scheduler,
+      after: (delayMs, task) => ((ticks += 1), SYSTEM_PORTS.scheduler.after(delayMs, task)),
+    },
     login: () => login,
     report: (event) => void events.push(event),
     dial: (address, receiver) => {
@@ -57,7 +62,11 @@ export async function withTestAgent(
   await once(listener.listen(0, "127.0.0.1"), "listening");
   const { port } = listener.address() as AddressInfo;
   try {
-    await until("the agent has all its links", () => agent.isReady && greetings >= links.size);
+    const isLinked = (): boolean => agent.isReady && greetings >= links.size;
+    await until("the agent has all its links", isLinked);
+    // The next tick may replace a second link to the same node. No later one does, because the clock has stopped.
+    const earlierTicks = ticks;
+    await until("the links are final", () => ticks > earlierTicks && isLinked());
     await body({
       port,
       events,
