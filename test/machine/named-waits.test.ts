@@ -118,6 +118,28 @@ suite("machine/named waits", (test) => {
     assert.is(wait.send(rig, 3), errors.RESEND_UNKNOWN);
   });
 
+  test("a request that runs again after its deadline takes what is available, but does not wait", () => {
+    for (const isTaken of [false, true]) {
+      const rig = new Group(0);
+      const waits = [NamedWait.lock("a"), NamedWait.pop("c", ["jobs"])];
+      rig.acquire("k", "holder", { ttlMs: 2 * LONG_MS });
+      for (const wait of waits) wait.send(rig, 1);
+      rig.after(LONG_MS - 1).release("k", "holder");
+      run(rig, "rpush", "jobs", "x");
+      for (const wait of waits) wait.undo(rig, 1);
+      if (isTaken) {
+        rig.acquire("k", "b");
+        run(rig, "lpop", "jobs");
+      }
+      const [grant, popped] = waits.map((wait) => wait.send(rig.after(10), 2));
+
+      assert.equal(
+        [Array.isArray(grant), popped, rig.who("k")],
+        isTaken ? [false, null, "b < "] : [true, ["jobs", ["x"]], "a < "],
+      );
+    }
+  });
+
   test("the claimant can undo the grant of an earlier attempt", () => {
     const { rig, wait } = granted();
 

@@ -97,8 +97,8 @@ function run(keyspace: Keyspace, copy: WaitCopy, deadlineMs: number): Reply {
     moveSession(keyspace, copy.asker);
   }
   if (deadlineMs === keyspace.nowMs + operation.waitMs) return host.execute(operation);
-  const waitMs = deadlineMs - keyspace.nowMs;
-  return waitMs > 0 ? host.execute({ ...operation, waitMs }) : null;
+  // Past its deadline, the request still takes what is available, because that may be its own undone result.
+  return host.execute({ ...operation, waitMs: Math.max(0, deadlineMs - keyspace.nowMs) });
 }
 
 /** Applies a copy of a command that has a receipt: it takes over the waiter, claims the result, or runs again. */
