@@ -271,6 +271,11 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     this.dropClient();
   }
 
+  failedInFlight(): void {
+    this.#undo?.beforeReply();
+    this.abandon();
+  }
+
   leave(): void {
     this.dropClient();
     this.stop();

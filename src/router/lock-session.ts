@@ -1,14 +1,18 @@
 /** The lock session of one connection. `connection-sessions.ts` describes the life cycle of sessions. */
+import type { CommandName } from "../base/command-name.ts";
 import type { GroupId } from "../base/ids.ts";
 
 /** A request of the session that has not been answered yet. */
 interface SessionRequest {
+  readonly name: CommandName | null;
   /** Called when the client cannot return. Cancels the request and releases any lock that it was granted. */
   abandon(): void;
   /** Called when the connection has closed but the client may still resume the session. */
   gone(): void;
   /** Called for a named wait when its stream may continue on another node. */
   leave(): void;
+  /** Called for a named wait whose client has received an error before the group has replied. */
+  failedInFlight(): void;
   /** Runs `task` once the client has the reply to any grant of `key` that this request has received by now. */
   afterGrantOf(key: string, task: () => void): void;
 }

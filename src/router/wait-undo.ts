@@ -51,6 +51,15 @@ export class WaitUndo {
     this.#send(this.#step(0, isGivenUp), { done: (reply) => done?.(outcomeOf(reply)) });
   }
 
+  /**
+   * Sends the undo ahead of the client's next command, which could otherwise see a grant that is about to be released.
+   * It may overtake the request, so {@link now} must follow.
+   */
+  beforeReply(): void {
+    const request = this.#request;
+    this.#host.cleanups.send(request.firstGroup, this.#step(0, false), { anchor: request });
+  }
+
   /** For a stream that has left this node. Its agent may have failed, or may resend the command elsewhere. */
   unlessResent(): void {
     const delayTicks = Math.ceil(WAIT_MOVE_GRACE_MS / this.#host.context.timings.tickMs);

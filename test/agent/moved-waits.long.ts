@@ -114,6 +114,22 @@ suite("waits on a moved stream", (test) => {
     }
   });
 
+  test("a resent lock request that times out leaves no lock behind, and its client never sees one", () => {
+    const node = new TestNode(3);
+    node.run("SET other 1");
+    const send = copiesOf(node, "LOCK.ACQUIRE k me 100000");
+    send();
+    node.pass(4_600);
+    node.freezePeers(550);
+    const link = send();
+    while (link.text === "") node.pass(1);
+    link.send(link.data("EXISTS k"));
+    node.pass(1_000);
+
+    assert.match(link.text, /^-UNKNOWN.*\r\n:0\r\n$/);
+    assert.is(node.run("EXISTS k").text, ":0\r\n");
+  });
+
   test("CLIENT UNBLOCK ends a wait that has moved", () => {
     const node = new TestNode();
     node.run("SET k other");

@@ -69,6 +69,12 @@ export class StreamWaits {
     this.#unsubscribe = () => lockPushes.left(connection, session);
   }
 
+  /** Call this after an error reply. If `ResendDeadline` has given it, the request is still in flight. */
+  failed(offset: number): void {
+    const [oldest] = this.#current?.session.requests ?? [];
+    if (oldest?.name?.offset === offset) oldest.failedInFlight();
+  }
+
   /** Gives up the outstanding requests. If the stream `mayContinue`, the next node has time to claim them. */
   close({ mayContinue }: { readonly mayContinue: boolean }): void {
     this.#endPushes();

@@ -367,7 +367,10 @@ export class Stream implements ConnectionStream {
   }
 
   #waitAnswered(connection: Connection, kind: MoveKind, reply: Reply): void {
-    if (isError(reply)) this.#keptThrough = Math.max(this.#keptThrough, this.#answered);
+    if (isError(reply)) {
+      this.#keptThrough = Math.max(this.#keptThrough, this.#answered);
+      this.#waits.failed(this.#answered);
+    }
     if (kind !== "blocking" && this.#waits.hasPushes && !this.#hasPushesInState)
       this.#settingChanged(connection, null);
   }
