@@ -10,6 +10,17 @@ import { Unavailable, UsageError } from "../output/complain.ts";
 import { CALL_COMMAND, CALL_TIMEOUT_MS } from "../own-commands.ts";
 import { ownDuration, splitOptions } from "../own-options.ts";
 
+const QUOTED = /"[^"\\\n]*(?:\\[^\n][^"\\\n]*)*"|'[^'\\\n]*(?:\\[^\n][^'\\\n]*)*'/g;
+
+/** A carriage return ends a line, unless it is in a quoted argument. */
+const LINE = new RegExp(
+  String.raw`([ \t]*#[^\r\n]*|(?:[^"'\r\n]+|${QUOTED.source}|["'])*)(?:\r\n?|\n|$)`,
+  "g",
+);
+
+/** A command that deletes a list of names, up to its first name. */
+const DELETION = /^(?:del|unlink|acl deluser|(?:hdel|srem|zrem) [^ ]+) [^ ]+/i;
+
 export async function call(argv: readonly string[]): Promise<void> {
   const options = splitOptions(argv, CALL_COMMAND);
   const { own, operands } = options;
@@ -36,7 +47,7 @@ async function readCommands(): Promise<string[][]> {
 
 /** Throws a `UsageError` if any line is invalid, so that no command of such an input runs. */
 export function parseCommands(text: string): string[][] {
-  const commands = text.split(/\r\n|\n|\r/).flatMap((line, index) => {
+  const commands = [...text.matchAll(LINE)].flatMap(([, line = ""], index) => {
     if (/^[ \t]*(#|$)/.test(line)) return [];
     const words = splitWords(line);
     if (words === null) throw new UsageError(`line ${index + 1} has unbalanced quotes`);
@@ -51,13 +62,14 @@ export function parseCommands(text: string): string[][] {
   throw new UsageError('the COMMAND is missing; see "paxlock help call"');
 }
 
-/** A word such as `#red` is data as the first or the last argument, and so is the password hash in an ACL rule. */
+/**
+ * A lone `#` before further words starts a comment, except as the value of SET. A word such as `#red` is data, except
+ * in a line like `DEL a #keep b`, where a wrong guess would delete `b`.
+ */
 function hasComment(line: string): boolean {
-  const unquoted = line.replaceAll(/"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'/g, "quoted");
-  return (splitWords(unquoted) ?? []).some(
-    (word, index, { length }) =>
-      /^#+$/.test(word) || (/^#(?![0-9a-f]{64}$)/i.test(word) && index > 1 && index < length - 1),
-  );
+  const words = splitWords(line.replaceAll(QUOTED, "quoted"))?.join(" ") ?? "";
+  if (/ #+ /.test(words.replace(/^set [^ ]+ [^ ]+/i, ""))) return true;
+  return DELETION.test(words) && / #+$| #[^ ]* [^#]/.test(words.replace(DELETION, ""));
 }
 
 async function send(node: NodeClient, words: readonly string[]): Promise<ClientReply> {
