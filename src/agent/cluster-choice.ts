@@ -12,6 +12,8 @@ export class ClusterChoice {
   readonly #foreign = new Set<string>();
   /** The clusters that a node of the agent's own has become part of, and when that last happened. */
   readonly #splitOff = new Map<string, Millis>();
+  /** For each other cluster, the period in which it has answered without a long pause. */
+  readonly #answering = new Map<string, { readonly sinceMs: Millis; readonly lastMs: Millis }>();
 
   constructor(id: string | null, nowMs: Millis) {
     this.id = id;
@@ -31,6 +33,7 @@ export class ClusterChoice {
 
   /** Decides whether the agent leaves its cluster for another, of which a node has just answered. */
   follows(cluster: string, targets: readonly Target[], nowMs: Millis): boolean {
+    const answeringMs = this.#noteAnswer(cluster, nowMs);
     const ownStates = this.#ownStates(targets.filter(({ retiredAtMs }) => retiredAtMs === null));
     const splitAtMs = this.#splitOff.get(cluster);
     // A split gives its leaving nodes a new ID, one after another.
@@ -45,11 +48,21 @@ export class ClusterChoice {
       targets.filter(({ isConfigured }) => isConfigured),
     );
     if (splitAtMs !== undefined) return configured === 1 || (isReplaced && configured > 1 / 2);
-    const learnt = shareOf(
-      cluster,
-      targets.filter(({ tier }) => tier === TIERS.learnt),
-    );
-    return isReplaced && Math.max(configured, learnt) > 1 / 2;
+    const learnt = targets.filter(({ tier }) => tier === TIERS.learnt);
+    if (shareOf(cluster, learnt) > 1 / 2) return isReplaced;
+    // Configured addresses are not dialled while learnt ones work, so another cluster can take them unnoticed. It must
+    // not win by answering first after an outage of the agent's own network.
+    if (learnt.length > 0 && answeringMs < AGENT_PATIENCE_MS) return false;
+    return isReplaced && configured > 1 / 2;
+  }
+
+  /** Returns for how long the cluster has been answering. */
+  #noteAnswer(cluster: string, nowMs: Millis): Millis {
+    const period = this.#answering.get(cluster);
+    const continues = period !== undefined && nowMs - period.lastMs < AGENT_PATIENCE_MS / 2;
+    const sinceMs = continues ? period.sinceMs : nowMs;
+    this.#answering.set(cluster, { sinceMs, lastMs: nowMs });
+    return nowMs - sinceMs;
   }
 
   #ownStates(targets: readonly Target[]): string[] {

@@ -146,6 +146,32 @@ suite("agent: following the nodes", (test) => {
     );
   });
 
+  test("after a network outage, another cluster at the configured addresses does not win by answering first", () => {
+    const { cluster, first, second, agent, start } = replaced();
+    form(first, "two");
+    for (const node of first) node.isUp = true;
+    for (const node of first) node.freeze(12_000);
+    for (const node of second) node.freeze(14_000);
+    const agents = [agent, start(agent)];
+    cluster.pass(25_000);
+
+    assert.equal(
+      agents.map(({ core, node }) => core.isReady && second.includes(node)),
+      [true, true],
+    );
+  });
+
+  test("a cluster that is restored at the configured addresses replaces the learnt one", () => {
+    const { cluster, first, second, agent } = replaced();
+    for (const node of second) node.kill();
+    cluster.pass(20_000);
+    form(first, "two");
+    for (const node of first) node.isUp = true;
+    cluster.pass(AGENT_PATIENCE_MS + 3_000);
+
+    assert.ok(agent.core.isReady && first.includes(agent.node));
+  });
+
   test("announced addresses that are unreachable or belong to another cluster get no stream", () => {
     for (const spoil of [
       (node: FakeNode) => node.freeze(100_000),
