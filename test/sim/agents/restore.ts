@@ -78,7 +78,13 @@ export function startRestore(
       reports,
       clocksMs: [operatorMs],
     };
-    const order = { ...CAREFUL_ORDER, holdMs: LEASE_MS, oldClusterStopped: true };
+    // Waiting workloads have leases of up to an hour, but their applications end with the lost cluster.
+    const order = {
+      ...CAREFUL_ORDER,
+      holdMs: LEASE_MS,
+      forceFreeze: true,
+      oldClusterStopped: true,
+    };
     const plan = planRestore(copy, order, { target, operatorMs, probes: [] });
     return plan.kind === "load" ? yield* restoreSteps(copy, plan) : plan;
   }
