@@ -130,6 +130,30 @@ suite("waits on a moved stream", (test) => {
     assert.is(node.run("EXISTS k").text, ":0\r\n");
   });
 
+  test("only its own connection downgrades an upgraded lock, even after a change of session", () => {
+    const [exclusive, shared] = ["LOCK.ACQUIRE k me 100000", "LOCK.ACQUIRE k me 100000 SHARED"];
+    for (const commands of [
+      ["LOCK.SESSION", shared],
+      ["LOCK.ACQUIRE j me 100000 BIND", shared],
+      ["LOCK.ACQUIRE j me 100000 ASYNC", shared],
+      ["AUTH ann secret", shared],
+      [`${shared} BIND`],
+    ]) {
+      for (const isOwn of [true, false]) {
+        const node = new TestNode();
+        node.run("ACL SETUSER ann on >secret ~* +@all");
+        const own = copiesOf(node, shared, exclusive)();
+        const link = isOwn ? own : new TestLink(node);
+        if (!isOwn) link.send(REVISION, { ...OPEN, id: "x".repeat(16), history: historyOf(0) });
+        link.send(link.data(...commands));
+        link.send(...link.frames.filter((frame) => frame.kind === "tie"));
+
+        assert.not.match(link.text, /^-/m, commands[0]);
+        assert.match(node.run("LOCK.INFO k").text, isOwn ? "shared" : "exclusive", commands[0]);
+      }
+    }
+  });
+
   test("CLIENT UNBLOCK ends a wait that has moved", () => {
     const node = new TestNode();
     node.run("SET k other");

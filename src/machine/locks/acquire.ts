@@ -46,7 +46,7 @@ import { acquireAllOperation, acquireOperation, askerIn } from "./lock-operation
 import type { Lock, Terms, Waiter } from "./lock-records.ts";
 import { locksOf } from "./lock-facts.ts";
 import { keepAlive } from "./sessions.ts";
-import { isConnected } from "./stream-session.ts";
+import { continuesSession, isConnected } from "./stream-session.ts";
 import { endWaitUngranted, isUpgrade } from "./end-wait-ungranted.ts";
 import { nextInLine } from "./next-in-line.ts";
 import { isNxRequest } from "./polling/nx-request.ts";
@@ -153,8 +153,8 @@ function mayBeStaleSharedRequest(
   const suspendedSharedHold = locks.holders.suspendedSharedHoldOf(lock);
   return (
     suspendedSharedHold !== null &&
-    session !== suspendedSharedHold.session &&
-    session !== own.holder?.session
+    !continuesSession(session, suspendedSharedHold.session) &&
+    !continuesSession(session, own.holder?.session)
   );
 }
 

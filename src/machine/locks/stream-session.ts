@@ -7,9 +7,25 @@ import type { Waiter } from "./lock-records.ts";
 
 const PREFIX = "st-";
 
-/** LOCK.INFO shows session IDs, so the ID must not reveal that of the stream. */
+const TAG_DIGITS = 8;
+
+/**
+ * Returns the first digits of all session IDs of a stream. A stream changes its session with its user, and when it is
+ * tied to a node. LOCK.INFO shows session IDs, so they must not reveal the ID of the stream.
+ */
+export function sessionTagOf(stream: string): string {
+  return sha256Hex(stream).slice(0, TAG_DIGITS);
+}
+
 export function streamSessionId(user: string, stream: string): string {
-  return PREFIX + sha256Hex(stream + user).slice(0, 32);
+  return PREFIX + sessionTagOf(stream) + sha256Hex(stream + user).slice(TAG_DIGITS, 32);
+}
+
+/** True if the session `id` is `earlier`, or has replaced it on the same stream. */
+export function continuesSession(id: string, earlier: string | undefined): boolean {
+  if (earlier === undefined || !isStreamSession(earlier)) return id === earlier;
+  const tag = earlier.slice(PREFIX.length, PREFIX.length + TAG_DIGITS);
+  return id.startsWith(tag, isStreamSession(id) ? PREFIX.length : 0);
 }
 
 export function isStreamSession(id: string): boolean {

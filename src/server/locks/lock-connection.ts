@@ -19,7 +19,7 @@ export interface LockConnection {
     lockSession: LockSession | null;
   };
   /** Set if the client is behind an agent. */
-  readonly stream?: Pick<ConnectionStream, "waitSession" | "waitedMs"> | null;
+  readonly stream?: Pick<ConnectionStream, "waitSession" | "sessionTag" | "waitedMs"> | null;
   /** Called once, when the client can no longer receive replies. */
   onGone: (() => void) | null;
   /** Replies to the command at once. */

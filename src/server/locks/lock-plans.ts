@@ -206,7 +206,11 @@ export class LockPlans {
       if (known !== null) this.#pushes.left(connection, known);
       const { sessions, context } = this.#core.locks;
       const { user, address } = connection.session;
-      const id = sessionIdFor(user, context.options.newSessionId());
+      const id = sessionIdFor(
+        user,
+        context.options.newSessionId(),
+        connection.stream?.sessionTag(),
+      );
       return this.#adoptSession(connection, sessions.open(address, id));
     }
     this.#pushes.joined(connection, known);

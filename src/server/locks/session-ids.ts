@@ -14,9 +14,9 @@ const HASH_DIGITS = 8;
 /** Distinguishes these IDs from the random ones of releases before 0.8.0, whose sessions survive an upgrade. */
 const MARKER = "5e55";
 
-/** `random` must have at least 20 hexadecimal digits. */
-export function sessionIdFor(user: string, random: string): string {
-  const digits = random.slice(-RANDOM_DIGITS);
+/** `random` must have at least 20 hexadecimal digits. The `tag` of an agent's stream replaces the first ones. */
+export function sessionIdFor(user: string, random: string, tag = ""): string {
+  const digits = tag + random.slice(tag.length - RANDOM_DIGITS);
   return digits + MARKER + sha256Hex(digits + user).slice(0, HASH_DIGITS);
 }
 

@@ -31,6 +31,8 @@ export interface ConnectionStream {
   answered(command: StreamCommand, reply: Reply): void;
   /** Returns the session of the current command if that is a named wait, and otherwise null. */
   waitSession(): LockSession | null;
+  /** Returns the digits with which the ID of the connection's own lock session must start. */
+  sessionTag(): string;
   /** Returns how long the current command has waited on other nodes. */
   waitedMs(): Millis;
   /** Called instead of replying to the blocked command, when this node stops. */

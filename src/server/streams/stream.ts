@@ -14,6 +14,7 @@ import { lookup, moveKindOf } from "../../commands/table.ts";
 import type { MoveKind } from "../../commands/traits.ts";
 import { hasTrait } from "../../commands/traits.ts";
 import { resendUnknown } from "../../group/error-replies.ts";
+import { sessionTagOf } from "../../machine/locks/stream-session.ts";
 import { encodeReply } from "../../resp/encoder.ts";
 import type { LockSession } from "../../router/lock-session.ts";
 import type { Connection } from "../connection.ts";
@@ -380,6 +381,10 @@ export class Stream implements ConnectionStream {
     if (connection === null || this.current.name?.attempt === undefined) return null;
     if (this.current.kind !== "blocking") this.#waits.updatePushes(connection);
     return this.#waits.sessionOf(connection.session);
+  }
+
+  sessionTag(): string {
+    return sessionTagOf(this.#id);
   }
 
   waitedMs(): Millis {
