@@ -177,7 +177,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
       "The leader or the disk did not respond in time, or a command such as FLUSHALL reached only some groups. The command may have taken effect, or may still do so.",
     retry: "after-change",
     advice:
-      "Read the key to learn the outcome, or retry if the command is idempotent. Paxlock's own client retries automatically, but Redis libraries do not.",
+      "Retry if the command is idempotent, or else read the key. A read does not confirm a grant of LOCK.ACQUIRE or LOCK.ACQUIREALL, which may still be withdrawn. Paxlock's own client retries automatically, but Redis libraries do not.",
   },
   {
     code: "CLUSTERDOWN",

@@ -140,6 +140,18 @@ suite("machine/named waits", (test) => {
     }
   });
 
+  test("a retry or a renewal protects a grant from the undo of its request", () => {
+    for (const isRetry of [true, false]) {
+      const { rig, wait } = granted();
+      if (isRetry) rig.acquire("k", "a", { session: wait.asker(1).session });
+      else
+        rig.apply({ kind: "lock-renew", db: 0, key: "k", owner: "a", token: "2", ttlMs: LONG_MS });
+      wait.undo(rig, 1);
+
+      assert.is(rig.who("k"), "a < b");
+    }
+  });
+
   test("the claimant can undo the grant of an earlier attempt", () => {
     const { rig, wait } = granted();
 
