@@ -287,6 +287,36 @@ suite("machine/named waits", (test) => {
     assert.equal([wait.undo(rig, 1), rig.who("k")], [UNDO.unknown, "a < b"]);
   });
 
+  test("a slot move that joins two waits of a stream keeps only the later one, with its own lifetime", () => {
+    for (const moved of ["old", "new"]) {
+      for (const suspended of ["old", "new"]) {
+        const [rig, other] = [new Group(0), new Group(1)];
+        rig.move(other, slotOf(moved));
+        for (const [key, attempt] of [
+          ["old", 1],
+          ["new", 2],
+        ] as const) {
+          const [wait, group] = [
+            NamedWait.pop("a", [key], 10 * attempt),
+            key === moved ? other : rig,
+          ];
+          assert.is(wait.send(group, attempt), QUEUED);
+          if (key === suspended) wait.undo(group, attempt, GRACE_MS);
+        }
+        other.move(rig, slotOf(moved));
+        if (suspended === "old")
+          rig.apply({ kind: "lock-node-lost", node: 1, boot: 1, graceMs: 0 });
+        rig.after(2 * GRACE_MS);
+        for (const key of ["old", "new"]) run(rig, "rpush", key, "x");
+
+        assert.equal(
+          [run(rig, "lpop", "old"), run(rig, "lpop", "new")],
+          ["x", suspended === "new" ? "x" : null],
+        );
+      }
+    }
+  });
+
   test("the element of a pop survives when its keys move one by one", () => {
     for (const keys of [
       ["x", "y"],

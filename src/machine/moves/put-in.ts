@@ -10,14 +10,19 @@ import { KeySlots } from "../../base/key-slots.ts";
 import { isItemRow } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { fenceMovedVotes } from "../keyspace/redlock-votes.ts";
+import type { Waiter } from "../locks/lock-records.ts";
 import { LockRestore } from "../locks/lock-restore.ts";
 import { bindAllToLongest, mergeSession } from "../locks/sessions.ts";
+import { isStreamSession } from "../locks/stream-session.ts";
 import { ticketNumber } from "../locks/tickets/ticket-id.ts";
 import { isRedlockDatabase } from "../namespace.ts";
 import { importReceipts } from "../receipts/moved-receipts.ts";
+import { keepLaterWait } from "../receipts/named-waits.ts";
 import { setStepLimit } from "../step-limit.ts";
 import { removeTenant, tenantNames, writeTenant } from "../tenants.ts";
 import type { Packet, PacketRow } from "./packet.ts";
+
+type SessionRow = Extract<PacketRow, { readonly kind: "session" }>;
 
 /** Timestamps are rounded down, which could otherwise shorten a lease by a fraction of a millisecond. */
 const ROUNDING_MS = 1;
@@ -36,7 +41,9 @@ export function importPacket(keyspace: Keyspace, packet: Packet): void {
   if (packet.holds !== undefined) keyspace.restoreState.arrived(packet.holds, shiftMs);
   const rows = [...packet.rows].sort((a, b) => a.row - b.row);
   const firstVoteRow = rows.find(isVote)?.row ?? Infinity;
-  const sessions = mergeSessions(keyspace, rows, shiftMs);
+  const residents = residentWaits(keyspace, rows);
+  const merged = rows.filter((row) => row.kind === "session" && !residents.has(row));
+  const sessions = mergeSessions(keyspace, merged, shiftMs);
   const ids = newIds(keyspace, rows);
   const restore = new LockRestore(keyspace, null);
   for (const row of rows) {
@@ -57,6 +64,19 @@ export function importPacket(keyspace: Keyspace, packet: Packet): void {
     versionBase: Math.max(versionBase, packet.lockVersion + 1 - keyspace.events.index),
   };
   ownership.change(keyspace.level, facts, ownership.slots.union(new KeySlots(packet.slots)));
+  for (const [{ node, boot, endsMs }, resident] of residents)
+    keepLaterWait(keyspace, resident, { node, boot, endsMs: shiftedEnd(endsMs, shiftMs) });
+}
+
+/** Returns the arriving sessions of streams that have a waiter here too, with that waiter. Each has only one node. */
+function residentWaits({ locks }: Keyspace, rows: readonly PacketRow[]): Map<SessionRow, Waiter> {
+  const residents = new Map<SessionRow, Waiter>();
+  for (const row of rows) {
+    if (row.kind !== "session" || !isStreamSession(row.session)) continue;
+    const waiter = locks.sessions.find(row.session)?.waiters ?? null;
+    if (waiter !== null) residents.set(row, waiter);
+  }
+  return residents;
 }
 
 function isVote(row: PacketRow): boolean {

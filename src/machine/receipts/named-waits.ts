@@ -7,7 +7,9 @@
  *
  * [S9] A step has an effect only if no later attempt has reached the record.
  */
+import { present } from "../../base/assert.ts";
 import type { CommandName } from "../../base/command-name.ts";
+import type { Millis } from "../../base/ids.ts";
 import { keySlot } from "../../base/key-slots.ts";
 import type { Reply } from "../../base/reply.ts";
 import { isError } from "../../base/reply.ts";
@@ -15,7 +17,7 @@ import * as errors from "../error-replies.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { findGrant, leastRemaining } from "../locks/grant.ts";
 import type { Asker } from "../locks/lock-operation.ts";
-import type { NodeBoot } from "../locks/lock-records.ts";
+import type { NodeBoot, Waiter } from "../locks/lock-records.ts";
 import { putBack, putBackOperation } from "../locks/pops/elements.ts";
 import { giveUp, withdraw } from "../locks/release.ts";
 import { detachSession, keepAlive } from "../locks/sessions.ts";
@@ -158,6 +160,31 @@ export function undoWait(
   if (operation.pop !== null || !isList(reply)) return [reply];
   const grant = currentGrant(keyspace, operation, reply);
   return grant === null ? UNDO.nothingLeft : [grant];
+}
+
+/**
+ * Call this when a slot move has brought a waiter to a group that has another one of the same stream. Only the later one
+ * can have a client [S10], so the session takes its node and its lifetime. `arrived` is the session in the source group,
+ * and `resident` is the waiter that was here before.
+ */
+export function keepLaterWait(
+  keyspace: Keyspace,
+  resident: Waiter,
+  arrived: NodeBoot & { readonly endsMs: Millis },
+): void {
+  const { receipts, locks } = keyspace;
+  const session = present(locks.sessions.find(resident.session), "a named waiter has a session");
+  const waits: WaitReceipt[] = [];
+  for (let waiter = session.waiters; waiter !== null; waiter = waiter.next) {
+    const receipt = receipts.ofCopy(waiter);
+    if (receipt !== undefined) waits.push(receipt);
+  }
+  const latest = waits.sort((a, b) => a.offset - b.offset).pop();
+  if (latest !== receipts.ofCopy(resident)) {
+    locks.sessions.move(session, arrived.node, arrived.boot);
+    locks.sessions.setEnd(session, arrived.endsMs);
+  }
+  for (const earlier of waits) cancel(keyspace, earlier);
 }
 
 /** Removes the waiter, releases the grant or puts the element back. Returns false if that is impossible. */
