@@ -23,6 +23,7 @@ import type { PubSub } from "../pubsub.ts";
 import type { Message } from "../subscriber.ts";
 import { Frame } from "../subscriber.ts";
 import type { ConnectionStream, StreamCommand } from "./connection-stream.ts";
+import { FrameStamps } from "./frame-stamps.ts";
 import { MessageCursor } from "./message-cursor.ts";
 import type { MessageLog } from "./message-log.ts";
 import type { DeadlineHost } from "./resend-deadline.ts";
@@ -36,9 +37,6 @@ import { decodeState, encodeState, LOCK_PUSHES, restoreVersions } from "./stream
 import { StreamTies } from "./stream-ties.ts";
 import type { WaitsHost } from "./stream-waits.ts";
 import { StreamWaits } from "./stream-waits.ts";
-
-/** The `data` frames with different stamps that may wait for their commands to start. */
-const STAMPS_MAX = { loggedIn: 65_536, anonymous: 4_096 };
 
 /** How long a stream stays open after the agent's login has failed. Its client then reconnects, and so tries again. */
 const REFUSING_MS = 1_000;
@@ -85,10 +83,7 @@ export class Stream implements ConnectionStream {
   #opened: Pick<OpenFrame, "restart" | "answered" | "resentThrough">;
   /** The offset of the connection's first input byte. The commands that restore the state precede `restart`. */
   #base = 0;
-  #received: number;
-  /** The end and the stamp of each frame whose commands have not all started. */
-  #stamps: { end: number; readonly stamp: WallMillis }[] = [];
-  #stampsHead = 0;
+  readonly #stamps: FrameStamps;
   /** The agent has the replies up to here. */
   #delivered: number;
   /** The receipts up to here are not released: their commands were resent, or may still be undone [S2]. */
@@ -128,7 +123,7 @@ export class Stream implements ConnectionStream {
     this.#id = frame.id;
     this.#agentLogin = frame.login;
     this.#opened = { restart, answered, resentThrough };
-    this.#received = restart;
+    this.#stamps = new FrameStamps(restart);
     this.#restart = restart;
     this.#answered = answered;
     this.#delivered = answered;
@@ -227,12 +222,8 @@ export class Stream implements ConnectionStream {
 
   /** Returns false if the agent has broken the protocol. */
   input({ bytes, stamp, answered }: DataFrame): boolean {
-    this.#received += bytes.length;
     this.#delivered = Math.min(answered, this.#answered);
-    const last = this.#stamps.at(-1);
-    const most = STAMPS_MAX[this.#connection?.isLoggedIn === true ? "loggedIn" : "anonymous"];
-    if (last?.stamp === stamp) last.end = this.#received;
-    else if (this.#stamps.push({ end: this.#received, stamp }) > most + this.#stampsHead) {
+    if (!this.#stamps.add(bytes.length, stamp, this.#connection?.isLoggedIn === true)) {
       this.#connection?.cutOff();
       return true;
     }
@@ -244,8 +235,7 @@ export class Stream implements ConnectionStream {
   restamp(stamp: WallMillis): boolean {
     if (this.#answered !== this.#waits.barrier) return false;
     this.#delivered = this.#answered;
-    this.#stamps = [{ end: this.#received, stamp }];
-    this.#stampsHead = 0;
+    this.#stamps.replaceAll(stamp);
     this.#passWait();
     return true;
   }
@@ -272,7 +262,7 @@ export class Stream implements ConnectionStream {
     const kind = moveKindOf(command, args, session);
     const isReplayed = offset <= this.#opened.answered;
     const isResent = offset <= this.#opened.resentThrough;
-    const stamp = this.#stampAt(offset);
+    const stamp = this.#stamps.take(offset);
     const attempt =
       isWait(kind) && !this.ties.mayHaveStarted(offset) ? this.#waits.attempt : undefined;
     const isNamed =
@@ -357,7 +347,7 @@ export class Stream implements ConnectionStream {
     if (kind === "setting") this.#settingChanged(connection, isError(reply) ? null : command);
     else if (answered.name?.attempt !== undefined) this.#waitAnswered(connection, kind, reply);
     // The commands behind a long wait have stamps that are too old for receipts.
-    else if (kind === "blocking" && !this.#isPinned) this.#unnamedThrough = this.#received;
+    else if (kind === "blocking" && !this.#isPinned) this.#unnamedThrough = this.#stamps.received;
     if (this.#isWaitStopped) this.#dropWaitInTurn();
     if (!this.#isInTransaction) this.#restart = offset;
     // Queued again, the command might be accepted, and EXEC would then run although the client has seen it fail.
@@ -485,19 +475,6 @@ export class Stream implements ConnectionStream {
     this.#waits.close({ mayContinue: reason === "dropped" });
     this.#carrier.send({ kind: "close", handle: this.handle, reason, error });
     this.#carrier.closed(this);
-  }
-
-  /** Returns the stamp of the frame that contains the byte before `offset`. Offsets must be asked in ascending order. */
-  #stampAt(offset: number): WallMillis {
-    const stamps = this.#stamps;
-    while ((stamps[this.#stampsHead]?.end ?? Infinity) < offset) this.#stampsHead += 1;
-    const { stamp = 0, end = Infinity } = stamps[this.#stampsHead] ?? {};
-    if (end === offset && offset > this.#opened.restart) this.#stampsHead += 1;
-    if (this.#stampsHead === stamps.length) stamps.length = 0;
-    else if (this.#stampsHead > stamps.length / 2) this.#stamps = stamps.slice(this.#stampsHead);
-    else return stamp;
-    this.#stampsHead = 0;
-    return stamp;
   }
 
   #finishRestoring(connection: Connection): void {
