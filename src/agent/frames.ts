@@ -88,7 +88,7 @@ export interface OpenFrame extends OnStream {
   readonly history?: StreamHistory;
 }
 
-/** What has happened to a stream on its earlier links. */
+/** The history of a stream on its earlier links. */
 export interface StreamHistory {
   /** Of the commands that need a tie, only those up to this offset may have started. */
   readonly tiedThrough: number;

@@ -1,4 +1,4 @@
-/** What the nodes report about their agents, in virtual time. */
+/** Tests the nodes' reports about their agents, in virtual time. */
 import * as assert from "uvu/assert";
 import { AGENTS } from "../../src/admin/agents.ts";
 import { viewCluster, type ClusterView } from "../../src/commands/paxos/cluster-view.ts";

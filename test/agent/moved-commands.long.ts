@@ -1,4 +1,4 @@
-/** What a move does to commands without receipts, to client-side caching and to timeouts, in virtual time. */
+/** Tests how a move affects commands without receipts, client-side caching and timeouts, in virtual time. */
 import * as assert from "uvu/assert";
 import type { StreamHistory } from "../../src/agent/frames.ts";
 import { LATEST_REVISION } from "../../src/agent/frames.ts";

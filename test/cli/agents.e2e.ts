@@ -1,4 +1,4 @@
-/** What the application and the operator see of a real agent that has one node and loses its login. */
+/** Tests the errors and warnings for a real agent that has one node and loses its login. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Redis } from "ioredis";

@@ -1,4 +1,4 @@
-/** Resolves the host names of nodes. One name may stand for several nodes, and a lookup may outlast a dial. */
+/** Resolves the host names of nodes. One name may resolve to several nodes, and a lookup may outlast a dial. */
 import { lookup, type LookupAddress, type LookupAllOptions } from "node:dns";
 import type { LookupFunction } from "node:net";
 

@@ -14,7 +14,7 @@ const REFUSAL_MS: Millis = 60_000;
 
 export type UserDirectory = Pick<ServerPort, "user" | "password">;
 
-/** What the node itself observes. */
+/** The node's own observations. */
 export interface Observation {
   readonly nowMs: Millis;
   readonly node: NodeId;
