@@ -615,6 +615,7 @@ export class NodeCore implements NodeContext {
       placedLevel: () =>
         this.routes.map.placement === undefined ? 0 : this.group(0).summary.level,
       historyLevel: () => (this.history.isOn ? this.group(0).summary.level : 0),
+      membersByGroup: () => this.#groups.map(({ summary }) => summary.members),
       hasCommitLag: () => this.#groups.length >= COMMIT_LAG_GROUPS_MIN,
       leaderElected: (id, leader) => {
         this.locks.leaderChanged(id, leader);

@@ -73,6 +73,8 @@ export interface ReplicaHooks {
   placedLevel(): number;
   /** Returns the feature level of group 0 if history is on, and 0 otherwise. All members of group 0 support that level. */
   historyLevel(): number;
+  /** Returns the members of each group. A list is empty until a joining node has learned it. */
+  membersByGroup(): readonly (readonly Member[])[];
   /** True if the cluster has so many groups that followers apply entries in batches: see `commit-lag.ts`. */
   hasCommitLag(): boolean;
   /** Called when a group has elected a leader. Replies of the previous leader may have been lost. */

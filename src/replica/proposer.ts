@@ -122,6 +122,9 @@ export class Proposer {
     for (const { id } of floor === 0 ? members : [...members, ...this.#context.members]) {
       if (id !== self) level = Math.min(level, outbound.featureLevelOf(id));
     }
+    // With placement, a node leaves group 0 last.
+    if (level > machine.level && this.#group.id === 0 && floor === 0)
+      level = Math.max(machine.level, Math.min(level, this.#levelOfAllGroups()));
     // A group that is added while a node is down must still record the locks that move into it [H1].
     if (
       machine.level < FEATURES.history &&
@@ -133,6 +136,21 @@ export class Proposer {
       level = Math.max(level, bootstrapLevel(this.#context, machine.featureLevel));
     }
     return Math.max(level, floor);
+  }
+
+  /**
+   * A node that has left group 0 still votes in the other groups for a while. Group 0 must wait for it, because named
+   * writes bring the level of group 0 into any group.
+   */
+  #levelOfAllGroups(): number {
+    const { self, outbound } = this.#context;
+    let level = Infinity;
+    for (const members of this.#hooks.membersByGroup()) {
+      if (members.length === 0) return LEAST_FEATURE_LEVEL;
+      const peers = members.filter(({ id }) => id !== self);
+      level = Math.min(level, ...peers.map(({ id }) => outbound.featureLevelOf(id)));
+    }
+    return level;
   }
 
   #hasWaited(): boolean {

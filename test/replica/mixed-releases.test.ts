@@ -1,5 +1,7 @@
 /** A node never sends an operation in an encoding that its peer's release cannot decode. */
 import * as assert from "uvu/assert";
+import { NO_OP } from "../../src/group/no-op.ts";
+import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
 import { decodeEntry } from "../../src/wire/entry-codec.ts";
 import { suite } from "../support/suite.ts";
@@ -46,6 +48,25 @@ suite("replica/mixed-releases", (test) => {
       assert.is(new Set(world.up.map((node) => node.group(0).machine.digest())).size, 1);
     });
   }
+
+  test("group 0 keeps its level until the last older node has left every group", () => {
+    const older = FEATURE_LEVEL - 1;
+    const world = ClusterWorld.ready({ groups: 2, featureLevels: { 3: older } });
+    const one = world.node(1);
+    const isIn = (group: number): boolean => one.group(group).members.some(({ id }) => id === 3);
+    world.pass(1_000);
+    for (const node of world.up) node.group(1).changeMembers = () => "delayed by the test";
+    one.admin("PAXOS.REMOVENODE", "3");
+    world.until("node 3 has left group 0", () => !isIn(0));
+    world.answered(one.write(0, NO_OP));
+    world.pass(500);
+
+    assert.equal([isIn(1), one.group(0).machine.level], [true, older]);
+
+    for (const node of world.up) Reflect.deleteProperty(node.group(1), "changeMembers");
+    world.until("the level rises", () => one.group(0).machine.level === FEATURE_LEVEL);
+    assert.not.ok(isIn(1));
+  });
 
   test("an operation that was forwarded in binary is forwarded again as JSON to an older leader", () => {
     const [world, one, two, three] = cluster(5);

@@ -451,6 +451,8 @@ suite("router/moves", (test) => {
       const node = world.node(1);
       world.answered(send(node, set("b", "v")));
       const hasOldNode = (id: number) => node.group(id).members.some((member) => member.id === 4);
+      // Like a leader of an earlier release, group 0 raises its level without waiting for the other groups.
+      for (const { core } of world.up) core.replica.hooks.membersByGroup = () => [];
       node.admin("paxos.removenode", "4");
       world.until("node 4 has left group 0", () => !hasOldNode(0));
       const id = beginMove(world, slotsOf("b", "c"), 1);

@@ -279,6 +279,13 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "if (id === self) level = Math.max(level, outbound.featureLevelOf(id));",
   },
   {
+    title: "group 0 raises its level while an older node votes in another group",
+    file: "replica/proposer.ts",
+    find: "Math.min(level, this.#levelOfAllGroups())",
+    replace: "level",
+    scenario: { file: "replica/mixed-releases.test.ts", title: "group 0 keeps its level" },
+  },
+  {
     title: "a shared vote is sent before the leader's fsync",
     file: "paxos/leadership.ts",
     // The guard of reads starts at once too, so that only the loss of the entry can reveal the bug.
