@@ -61,7 +61,7 @@ export const COMMAND_NOTES: readonly CommandNote[] = [
   },
   {
     commands: ["role"],
-    note: "Reports the node as a master while it is ready, as for `/readyz`, and otherwise as a replica. A node stays ready during a normal election.",
+    note: "Reports a master while the node is [ready](../monitoring.md#health-checks), and otherwise a replica.",
   },
   {
     commands: ["monitor"],
