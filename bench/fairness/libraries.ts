@@ -2,10 +2,10 @@
  * Installs the lock libraries of the fairness benchmark, in the versions that the client library tests pin. A program in
  * another language receives the two arguments of `Workers` as JSON, and prints its workers' results as JSON.
  */
-import { readFileSync } from "node:fs";
-import { delimiter, join } from "node:path";
+import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { ManagedProcess, type SpawnOptions } from "../../test/support/managed-process.ts";
+import { buildJava } from "../java-programs.ts";
+import { outputOf } from "../program-output.ts";
 import type { LibraryName } from "./cases.ts";
 import type { WorkerResult, Workers } from "./workers.ts";
 import { redisSemaphore, redlock4, redlock5 } from "./workers.ts";
@@ -19,7 +19,6 @@ interface Library {
   readonly changesValue?: true;
 }
 
-const PROGRAM_LIMIT_MS = 600_000;
 const REDLOCK_RB_VERSION = "2.0.6";
 
 const pathOf = (path: string): string => fileURLToPath(new URL(path, import.meta.url));
@@ -64,26 +63,8 @@ async function installRedlockRb(): Promise<Workers> {
 }
 
 async function installJedis(): Promise<Workers> {
-  const cache = join(CACHE, "java/");
-  const project = [
-    "-f",
-    pathOf("../../test/libraries/java"),
-    `-Dcache=${cache}`,
-    `-Dmaven.repo.local=${cache}repository`,
-  ];
-  await outputOf({ command: "mvn", args: ["-B", "-q", ...project, "dependency:build-classpath"] });
-  const classes = ["-cp", cache + delimiter + readFileSync(`${cache}classpath`, "utf8")];
-  await outputOf({
-    command: "javac",
-    args: [...classes, "-d", cache, pathOf("JedisWorkers.java")],
-  });
-  return asProgram(
-    "java",
-    "-XX:TieredStopAtLevel=1",
-    "-XX:+UseSerialGC",
-    ...classes,
-    "JedisWorkers",
-  );
+  const { command, args } = await buildJava(pathOf("JedisWorkers.java"));
+  return asProgram(command, ...args);
 }
 
 function asProgram(command: string, ...args: readonly string[]): Workers {
@@ -92,11 +73,4 @@ function asProgram(command: string, ...args: readonly string[]): Workers {
     const output = await outputOf({ command, args: [...args, ...texts] });
     return JSON.parse(output) as readonly WorkerResult[];
   };
-}
-
-async function outputOf(command: SpawnOptions): Promise<string> {
-  const program = new ManagedProcess(command);
-  const { code } = await program.waitForExit(PROGRAM_LIMIT_MS);
-  if (code !== 0) throw new Error(program.describe());
-  return program.stdout;
 }
