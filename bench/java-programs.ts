@@ -3,6 +3,7 @@ import { readFileSync } from "node:fs";
 import { basename, delimiter } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { SpawnOptions } from "../test/support/managed-process.ts";
+import { missingPrograms } from "../test/support/programs.ts";
 import { outputOf } from "./program-output.ts";
 
 export const POM = fileURLToPath(new URL("../test/libraries/java/pom.xml", import.meta.url));
@@ -12,6 +13,8 @@ export const JAVA_CACHE = fileURLToPath(new URL("../.tmp/clients/bench-java/", i
 
 /** Compiles one source file, and returns the command that runs it. */
 export async function buildJava(source: string): Promise<SpawnOptions> {
+  const missing = missingPrograms(["java", "javac", "mvn"]);
+  if (missing.length > 0) throw new Error(missing.join("\n"));
   const project = [
     "-f",
     POM,

@@ -15,6 +15,9 @@ import { measureAgent } from "./agent/agent.ts";
 import { measureBackup } from "./backup.ts";
 import { measuredCommit } from "./commit.ts";
 import { costTable, measureCost } from "./cost/cost.ts";
+import { deployedCostTable } from "./cost/deployed-results.ts";
+import { measureDeployedCost } from "./cost/deployed.ts";
+import { COST_PARTS } from "./cost/parts.ts";
 import { measureDeployments } from "./deployments/deployments.ts";
 import { deploymentsText } from "./deployments/results.ts";
 import { fairnessText, measureFairness } from "./fairness/fairness.ts";
@@ -79,7 +82,7 @@ switch (parsed.kind) {
 
 async function run(options: BenchOptions): Promise<void> {
   const { sections } = options;
-  const missing = missingPrograms(programsFor(sections));
+  const missing = missingPrograms(programsFor(options));
   if (missing.length > 0) throw new Error(missing.join("\n"));
   if (sections.some((section) => section !== "micro" && section !== "traffic")) buildPaxlock();
   // Without this, the test helpers would start nodes from the TypeScript sources, which run more slowly.
@@ -109,6 +112,7 @@ async function run(options: BenchOptions): Promise<void> {
     redis: null,
     memory: null,
     cost: null,
+    deployedCost: null,
     agent: null,
     moves: null,
     backup: null,
@@ -157,10 +161,21 @@ async function runSection(
       report.memory = await measureMemory({ system: paxlockSystem(), directory, short, progress });
       console.log(`## Memory and restart\n\n${figureTable(report.memory)}\n`);
       break;
-    case "cost":
-      report.cost = await measureCost({ ...options, directory, progress });
-      console.log(`## Cost per lock/unlock pair\n\n${costTable(report.cost)}\n`);
+    case "cost": {
+      const { costParts = COST_PARTS } = options;
+      if (costParts.includes("direct")) {
+        report.cost = await measureCost({ ...options, directory, progress });
+        console.log(`## Cost per lock/unlock pair\n\n${costTable(report.cost)}\n`);
+      }
+      if (costParts.includes("deployed")) {
+        report.deployedCost = await measureDeployedCost({ ...options, directory, progress });
+        show(
+          "CPU time per pair of the generated deployment",
+          deployedCostTable(report.deployedCost),
+        );
+      }
       break;
+    }
     case "agent":
       report.agent = await measureAgent({ ...options, directory, progress });
       console.log(`## The agent\n\n${loadTable(report.agent)}\n`);
@@ -284,13 +299,14 @@ function show(title: string, table: Table): void {
   console.log(`## ${title}\n\n${tableText(table)}\n`);
 }
 
-function programsFor(sections: readonly Section[]): Program[] {
+function programsFor({ sections, costParts = COST_PARTS }: BenchOptions): Program[] {
   const needs: Partial<Record<Section, readonly Program[]>> = {
     redis: ["redis-server", "redis-benchmark"],
     queries: ["initdb"],
     history: ["initdb"],
     profile: ["redis-benchmark"],
     fairness: ["redis-server"],
+    cost: costParts.includes("deployed") ? ["go", "cc"] : [],
     deployments: ["go", "cc"],
     "follower-reads": ["go", "cc"],
     "follower-writes": ["go", "cc"],

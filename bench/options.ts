@@ -1,6 +1,7 @@
 /** The command line of `npm run bench`. */
 import { parseArgs } from "node:util";
 import { AGENT_PARTS, type AgentPart } from "./agent/parts.ts";
+import { COST_PARTS, type CostPart } from "./cost/parts.ts";
 import { CHOICES, PLAN_OPTIONS, planError, readPlan, type Plan } from "./deployments/plan.ts";
 import { CASES, selectionError, type Selection } from "./fairness/cases.ts";
 import { SCENES } from "./faults/scenes.ts";
@@ -47,6 +48,8 @@ export interface BenchOptions {
   readonly parts: readonly Part[];
   /** The parts of the `agent` suite to run. Absent for all. */
   readonly agentParts?: readonly AgentPart[];
+  /** The parts of the `cost` suite to run. Absent for all. */
+  readonly costParts?: readonly CostPart[];
   /** The cases of the `fairness` suite to run. Absent unless that suite is named. */
   readonly cases?: Selection;
   /** The cases of the `deployments` suite to run. Absent unless that suite is named. */
@@ -63,6 +66,12 @@ export interface BenchOptions {
   readonly directory: string | null;
 }
 
+const SUITE_PARTS: Partial<Record<Section, readonly string[]>> = {
+  peers: PARTS,
+  agent: AGENT_PARTS,
+  cost: COST_PARTS,
+};
+
 /** The median of fewer rounds is meaningless. */
 const ROUNDS_MIN = 3;
 const ROUNDS_MAX = 99;
@@ -73,7 +82,8 @@ export const USAGE = `npm run bench -- [redis|memory|micro|cost|agent|moves|back
   memory         memory for each held lock, time of a restart with all of them
   micro          parts alone: bench/micro/*.ts
   cost [commit]  function calls, allocations, system calls and CPU time per lock/unlock pair,
-                 compared with a commit (default: the last release); about 5 minutes
+                 compared with a commit (default: the last release), and the CPU time of the
+                 generated deployment; about 8 minutes, and needs Go, Java and Maven
   agent          the pauses and costs of paxlock agent; about 6 minutes
   moves          what 2,000 workers notice while half of all hash slots move, and back
   backup         backup and restore of a million locks, and the latency that a backup adds
@@ -88,7 +98,7 @@ export const USAGE = `npm run bench -- [redis|memory|micro|cost|agent|moves|back
                  about 20 minutes
   deployments [commit]
                  Paxlock, a current etcd, ZooKeeper and a commit with Go clients, on one machine,
-                 in three zones and in three regions; about 30 minutes, and needs Go
+                 in three zones and in three regions; about 45 minutes, and needs Go, Java and Maven
   follower-reads how reads delay writes through distant followers; 40 seconds, and needs Go
   follower-writes
                  early answers on and off, on short links; about 2 minutes, and needs Go
@@ -109,7 +119,8 @@ export const USAGE = `npm run bench -- [redis|memory|micro|cost|agent|moves|back
   --svg <file>   draws the chart of peers or growth there
   --part <name>  runs only this part of peers; may be repeated (default: all but locks):
                  ${PARTS.join(", ")};
-                 or of agent: ${AGENT_PARTS.join(", ")}
+                 or of agent: ${AGENT_PARTS.join(", ")};
+                 or of cost: ${COST_PARTS.join(", ")}
   --fault <name> runs only this fault, such as leader-fsync-1s; may be repeated
   --workload <name>
                  runs only this workload of tenants, such as "large values"; may be repeated
@@ -119,7 +130,8 @@ export const USAGE = `npm run bench -- [redis|memory|micro|cost|agent|moves|back
                  ${CASES.hold.join(", ")}; ${CASES.mode.join(", ")}
   --loop <name>, --topology <name>, --system <name>, --rate <pairs/s>
                  run only these cases of deployments; each may be repeated:
-                 ${CHOICES.loop.join(", ")}; ${CHOICES.topology.join(", ")}; ${CHOICES.system.join(", ")}; ${CHOICES.rate.join(", ")}
+                 ${CHOICES.loop.join(", ")}; ${CHOICES.topology.join(", ")};
+                 ${CHOICES.system.join(", ")}; ${CHOICES.rate.join(", ")}
   --seconds <n>  length of each measurement of deployments (default 3) or tenants (default 5)
   --dir <folder> where data is kept during the run, and profiles after it; choose the disk
                  (default .tmp)
@@ -180,13 +192,13 @@ export function parseOptions(args: readonly string[]): ParsedOptions {
     return { kind: "wrong", message: "--svg needs either peers or growth" };
   }
   const named = values.part;
-  const isAgent = sections.includes("agent");
-  if (named !== undefined && sections.includes("peers") === isAgent) {
-    return { kind: "wrong", message: "--part needs either peers or agent" };
+  const partLists = sections
+    .map((section) => SUITE_PARTS[section])
+    .filter((one) => one !== undefined);
+  if (named !== undefined && partLists.length !== 1) {
+    return { kind: "wrong", message: "--part needs either peers, agent or cost" };
   }
-  const unknown = named?.find(
-    (name) => !(isAgent ? AGENT_PARTS : PARTS).some((part) => part === name),
-  );
+  const unknown = named?.find((name) => !partLists.flat().includes(name));
   if (unknown !== undefined) return { kind: "wrong", message: `unknown part "${unknown}"` };
   const faults = values.fault;
   const scenes = SCENES.map(({ name }) => name);
@@ -221,7 +233,9 @@ export function parseOptions(args: readonly string[]): ParsedOptions {
       json: values.json ?? null,
       svg: values.svg ?? null,
       parts: named === undefined ? DEFAULT_PARTS : PARTS.filter((part) => named.includes(part)),
-      ...(isAgent &&
+      ...(sections.includes("cost") &&
+        named !== undefined && { costParts: COST_PARTS.filter((part) => named.includes(part)) }),
+      ...(sections.includes("agent") &&
         named !== undefined && { agentParts: AGENT_PARTS.filter((part) => named.includes(part)) }),
       ...(sections.includes("fairness") && { cases }),
       ...(sections.includes("deployments") && { plan: readPlan(values) }),

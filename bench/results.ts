@@ -1,5 +1,6 @@
 /** The results of one run of `npm run bench`, as `--json` writes them. */
 import type { CostRow } from "./cost/cost.ts";
+import type { DeployedCost } from "./cost/deployed-results.ts";
 import type { DeploymentsReport } from "./deployments/results.ts";
 import type { FairnessRow } from "./fairness/fairness.ts";
 import type { FaultRow } from "./faults/faults.ts";
@@ -31,6 +32,7 @@ export interface Report {
   redis: readonly ComparisonRow[] | null;
   memory: readonly FigureRow[] | null;
   cost: readonly CostRow[] | null;
+  deployedCost: readonly DeployedCost[] | null;
   agent: readonly LoadRow[] | null;
   moves: readonly LoadRow[] | null;
   backup: readonly LoadRow[] | null;

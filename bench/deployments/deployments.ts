@@ -2,16 +2,14 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { NEAR_FOR_MS } from "../../src/paxos/shared-votes.ts";
 import { Testbed } from "../faults/testbed.ts";
-import { isSteady } from "../peers/warm-up.ts";
 import { buildGo } from "../go-programs.ts";
 import { delayLinks } from "./links.ts";
 import { runLoad, type Sample, type Settings } from "./load.ts";
-import { DELAYS, readPlan, type Load, type Plan } from "./plan.ts";
+import { closedLoad, DELAYS, readPlan, type Load, type Plan } from "./plan.ts";
+import { recordRedisson } from "./redisson.ts";
 import { loadName, summarizeSamples, type DeploymentsReport } from "./results.ts";
-import { prepareCommit, prepareSubject, type Subject } from "./systems.ts";
-
-/** The length is fixed, because a JVM's throughput can stall while its compiler is still busy. */
-const WARM_UP = { workers: 100, seconds: 3.5, windows: 6 };
+import { prepareCommit, prepareSubject, takesLock, type Subject } from "./systems.ts";
+import { warmUp } from "./warm-up.ts";
 
 interface Options {
   readonly directory: string;
@@ -23,9 +21,7 @@ interface Options {
   readonly progress: (line: string) => void;
 }
 
-interface Run extends Options {
-  readonly generator: string;
-  readonly seconds: number;
+interface Run extends Options, Settings {
   readonly report: DeploymentsReport;
 }
 
@@ -40,7 +36,14 @@ export async function measureDeployments(options: Options): Promise<DeploymentsR
     stillRising: [],
     failures: [],
   };
-  const run = { ...options, generator: buildGo("load", "."), seconds, report };
+  const replays = stages.some(({ loads }) => loads.some(({ lock }) => lock === "Redisson"));
+  const run = {
+    ...options,
+    generator: buildGo("load", "."),
+    ...(replays && { recording: await recordRedisson() }),
+    seconds,
+    report,
+  };
   for (const stage of stages) {
     const { roundTripMs, fsyncMs } = DELAYS[stage.topology];
     const instruments = { linkProxy: roundTripMs > 0, fsyncFilter: fsyncMs > 0, fileLimit: false };
@@ -63,11 +66,12 @@ async function measureStage(
   const working = new Set(testbeds);
   /** A system that fails leaves the stage, so that the other results are not lost. */
   const inTurn = async (
+    takers: readonly Testbed<Subject>[],
     step: string,
     first: number,
     action: (testbed: Testbed<Subject>) => Promise<void>,
   ): Promise<void> => {
-    const order = [...working];
+    const order = takers.filter((one) => working.has(one));
     for (const testbed of [...order.splice(first % order.length), ...order]) {
       const name = `${topology}, ${testbed.system.name}, ${step}`;
       run.progress(name);
@@ -80,10 +84,11 @@ async function measureStage(
   };
 
   let settledMs = 0;
-  await inTurn("warm-up", 0, async (testbed) => {
+  await inTurn(testbeds, "warm-up", 0, async (testbed) => {
     await testbed.startAll();
     for (const lock of new Set(loads.map((load) => load.lock))) {
-      if (!run.short && !(await warmUp(testbed, lock, run)))
+      if (run.short || !takesLock(testbed.system, lock)) continue;
+      if (!(await warmUp(testbed, closedLoad(lock), run)))
         run.report.stillRising.push(`${topology}, ${testbed.system.name}, ${lock} lock`);
     }
     delayLinks(testbed.network, roundTripMs);
@@ -94,9 +99,10 @@ async function measureStage(
   });
   if (!run.short) await sleep(Math.max(0, settledMs - performance.now()));
   for (const load of loads) {
-    const samples = new Map(testbeds.map((testbed) => [testbed, [] as Sample[]]));
+    const takers = testbeds.filter(({ system }) => takesLock(system, load.lock));
+    const samples = new Map(takers.map((testbed) => [testbed, [] as Sample[]]));
     for (let round = 1; round <= run.rounds; round += 1) {
-      await inTurn(`${loadName(load)}, round ${round}`, round, async (testbed) => {
+      await inTurn(takers, `${loadName(load)}, round ${round}`, round, async (testbed) => {
         const sample = await measure(testbed, load, { ...run, seed: round, roundTripMs });
         samples.get(testbed)?.push(sample);
       });
@@ -122,24 +128,4 @@ async function measure(testbed: Testbed<Subject>, load: Load, settings: Settings
     runLoad(testbed, writes, { ...settings, seed: -1 - (settings.seed ?? 0), roundTripMs: 0 }),
   ]);
   return sample;
-}
-
-/** Returns false if the throughput was still rising at the end. */
-async function warmUp(
-  testbed: Testbed<Subject>,
-  lock: Load["lock"],
-  { generator, progress }: Run,
-): Promise<boolean> {
-  const { workers, seconds, windows } = WARM_UP;
-  const counts: number[] = [];
-  while (counts.length < windows) {
-    const { completed } = await runLoad(
-      testbed,
-      { lock, at: "all", workers },
-      { generator, seconds },
-    );
-    progress(`  ${lock} lock: ${Math.round(completed / seconds)} pairs/s`);
-    counts.push(completed);
-  }
-  return isSteady(counts);
 }

@@ -3,6 +3,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
+import { present } from "../../src/base/assert.ts";
 import type { Testbed } from "../faults/testbed.ts";
 import { processorSeconds } from "../machine.ts";
 import { residentBytes, usageOf } from "../peers/usage.ts";
@@ -24,6 +25,9 @@ interface Output {
 export interface Sample extends Output {
   readonly seconds: number;
   readonly serverCpuSeconds: number;
+  /** A part of `serverCpuSeconds`. */
+  readonly leaderCpuSeconds: number;
+  readonly agentCpuSeconds: number;
   readonly clientCpuSeconds: number;
   readonly residentBytes: number;
   readonly roundTripMs: number;
@@ -33,6 +37,8 @@ export interface Sample extends Output {
 export interface Settings {
   /** The path of the load generator. */
   readonly generator: string;
+  /** The path of the commands that the Redisson lock replays. */
+  readonly recording?: string;
   readonly seconds: number;
   readonly seed?: number;
   readonly roundTripMs?: number;
@@ -41,11 +47,11 @@ export interface Settings {
 export async function runLoad(
   testbed: Testbed<Subject>,
   load: Load,
-  { generator, seconds, seed = 0, roundTripMs = 0 }: Settings,
+  { generator, recording, seconds, seed = 0, roundTripMs = 0 }: Settings,
 ): Promise<Sample> {
   const { members, system } = testbed;
   const pids = members.map((member) => testbed.server(member).pid);
-  const serverCpu = (): number => usageOf(pids, null).processorSeconds;
+  const agentPids = testbed.agents.map(({ pid }) => pid);
   const leader = await testbed.leader();
   const targets = {
     all: members,
@@ -55,8 +61,13 @@ export async function runLoad(
   const args = [
     ...[`-system=${system.client}`, `-window=${seconds}s`, `-seed=${seed}`],
     `-queued=${load.lock === "queued"}`,
+    `-own-connections=${load.ownConnections ?? false}`,
+    ...(load.lock === "Redisson"
+      ? [`-replay=${present(recording, "Redisson has been recorded")}`]
+      : []),
+    ...(system.loginFlags?.(leader) ?? []),
     ...arrivalFlags(load),
-    ...targets[load.at].map(({ clientPort }) => `127.0.0.1:${clientPort}`),
+    ...targets[load.at].map((member) => `127.0.0.1:${testbed.applicationPort(member)}`),
   ];
   const child = spawn(generator, args, { stdio: ["pipe", "pipe", "inherit"] });
   const closed = once(child, "close");
@@ -68,7 +79,12 @@ export async function runLoad(
   };
   const nextMark = async () => {
     await nextLine();
-    return { server: serverCpu(), client: processorSeconds(child.pid ?? NaN) ?? NaN };
+    return {
+      server: cpuOf(pids),
+      leader: cpuOf([testbed.server(leader).pid]),
+      agents: cpuOf(agentPids),
+      client: processorSeconds(child.pid ?? NaN) ?? NaN,
+    };
   };
   try {
     const start = await nextMark();
@@ -78,6 +94,8 @@ export async function runLoad(
       ...(JSON.parse(await nextLine()) as Output),
       seconds,
       serverCpuSeconds: end.server - start.server,
+      leaderCpuSeconds: end.leader - start.leader,
+      agentCpuSeconds: end.agents - start.agents,
       clientCpuSeconds: end.client - start.client,
       residentBytes: residentBytes(pids),
       roundTripMs: await probe,
@@ -86,8 +104,12 @@ export async function runLoad(
   } finally {
     child.kill();
     await closed;
-    await untilIdle(serverCpu);
+    await untilIdle(() => cpuOf([...pids, ...agentPids]));
   }
+}
+
+function cpuOf(pids: readonly number[]): number {
+  return usageOf(pids, null).processorSeconds;
 }
 
 function arrivalFlags(load: Load): string[] {

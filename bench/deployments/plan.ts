@@ -3,7 +3,7 @@ export const CHOICES = {
   /** The open loops run first, because the closed loop leaves larger heaps behind. */
   loop: ["open", "reads", "closed"],
   topology: ["machine", "zones", "regions"],
-  system: ["paxlock", "etcd", "zookeeper"],
+  system: ["paxlock", "etcd", "zookeeper", "paxlock-deployed", "etcd-tls"],
   rate: ["20", "500", "2000"],
 } as const;
 
@@ -20,9 +20,16 @@ export const DELAYS: Record<Topology, { readonly roundTripMs: number; readonly f
   };
 
 export type Load = {
-  readonly lock: "simple" | "queued";
+  readonly lock: "simple" | "queued" | "Redisson";
   readonly at: "all" | "leader" | "followers";
+  /** Gives each worker a connection. Otherwise, all requests to a server share one. */
+  readonly ownConnections?: boolean;
 } & ({ readonly workers: number } | { readonly rate: number } | { readonly readRate: number });
+
+/** Redisson has a pool of connections, and sends one request at a time on each. */
+export function closedLoad(lock: Load["lock"], workers = 100): Load {
+  return { lock, at: "all", workers, ownConnections: lock === "Redisson" };
+}
 
 export interface Plan {
   readonly systems: readonly SystemName[];
@@ -48,8 +55,9 @@ export function readPlan(values: Values): Plan {
   const selected = <Name extends Choice>(name: Name): (typeof CHOICES)[Name][number][] =>
     CHOICES[name].filter((value) => values[name]?.includes(value) ?? true);
   const closed = (["simple", "queued"] as const).flatMap((lock) =>
-    [100, 500].map((workers): Load => ({ lock, at: "all", workers })),
+    [100, 500].map((workers) => closedLoad(lock, workers)),
   );
+  if (selected("system").includes("paxlock-deployed")) closed.push(closedLoad("Redisson"));
   const atEachRate = (arrivals: (rate: number) => { rate: number } | { readRate: number }) =>
     selected("rate").flatMap((rate) =>
       (["leader", "followers"] as const).map((at): Load => ({

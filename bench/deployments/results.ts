@@ -17,6 +17,7 @@ interface Result {
   readonly roundTripMs: number;
   /** CPU time per completed pair. Null under overload, where much of it goes to unfinished pairs. */
   readonly serverMicros: number | null;
+  readonly agentMicros: number | null;
   readonly clientMicros: number | null;
   readonly residentBytes: number;
   readonly remarks: readonly string[];
@@ -55,6 +56,7 @@ export function summarizeSamples(samples: readonly Sample[]): Result {
     p99Ms: arrived < P99_SAMPLES_MIN ? null : quantile(times.flat(), 0.99),
     roundTripMs: median(samples.map((one) => one.roundTripMs)),
     serverMicros: microsPerPair(total((one) => one.serverCpuSeconds)),
+    agentMicros: microsPerPair(total((one) => one.agentCpuSeconds)),
     clientMicros: microsPerPair(total((one) => one.clientCpuSeconds)),
     residentBytes: median(samples.map((one) => one.residentBytes)),
     remarks: [
@@ -92,9 +94,11 @@ export function deploymentsText(
   const ratio = (field: "pairsPerSecond" | "medianMs"): Column => [
     "Paxlock ÷ this",
     (row) => {
+      // etcd with TLS is compared with the deployment that has TLS.
+      const reference = row.system === "etcd-tls" ? "paxlock-deployed" : "paxlock";
       const ours = rows.find(
         ({ system, topology, load }) =>
-          system === "paxlock" && topology === row.topology && load === row.load,
+          system === reference && topology === row.topology && load === row.load,
       );
       return ours === undefined || ours === row
         ? ""
@@ -140,8 +144,8 @@ export function deploymentsText(
 }
 
 /** Reads share the servers with locks, so their CPU time is unknown. */
-function cpu(field: "serverMicros" | "clientMicros"): Column[1] {
-  return (row) => (row[field] === null || "readRate" in row.load ? "" : whole(row[field]));
+function cpu(field: "serverMicros" | "agentMicros" | "clientMicros"): Column[1] {
+  return (row) => (!row[field] || "readRate" in row.load ? "" : whole(row[field]));
 }
 
 function section(heading: string, own: readonly Column[], rows: readonly Row[]): string[] {
@@ -152,6 +156,7 @@ function section(heading: string, own: readonly Column[], rows: readonly Row[]):
     ...own,
     ["p99, ms", (row) => (row.p99Ms === null ? "" : decimal(row.p99Ms))],
     ["server CPU, µs/pair", cpu("serverMicros")],
+    ["agent CPU, µs/pair", cpu("agentMicros")],
     ["client CPU, µs/pair", cpu("clientMicros")],
     ["memory, MB", (row) => whole(row.residentBytes / 1e6)],
     ["remarks", (row) => row.remarks.join("; ")],

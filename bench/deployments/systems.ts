@@ -1,7 +1,7 @@
 /** Provides the programs of the deployments benchmark. */
 import { freePortRange } from "../../test/support/ports.ts";
 import { earlierBuild } from "../earlier-build.ts";
-import { ETCD, PAXLOCK, paxlockServer, type Servers } from "../faults/systems.ts";
+import { ETCD, PAXLOCK, paxlockServer, type Member, type Servers } from "../faults/systems.ts";
 import { etcdVersion } from "../go-programs.ts";
 import { paxlockService } from "../peers/servers/paxlock.ts";
 import {
@@ -10,13 +10,23 @@ import {
   zookeeperCommand,
   zookeeperService,
 } from "../peers/servers/zookeeper.ts";
-import type { SystemName } from "./plan.ts";
+import { generatedDeployment } from "./generated.ts";
+import type { Load, SystemName } from "./plan.ts";
+import { secureEtcd } from "./secure-etcd.ts";
 
 export interface Subject extends Servers {
   readonly name: string;
   /** Selects the load generator's client. */
-  readonly client: SystemName;
+  readonly client: "paxlock" | "etcd" | "zookeeper";
   readonly title: string;
+  /** @default simple and queued */
+  readonly locks?: readonly Load["lock"][];
+  /** The load generator's flags for TLS and a login. */
+  loginFlags?(member: Member): string[];
+}
+
+export function takesLock({ locks = ["simple", "queued"] }: Subject, lock: Load["lock"]): boolean {
+  return locks.includes(lock);
 }
 
 export async function prepareSubject(name: SystemName): Promise<Subject> {
@@ -29,6 +39,22 @@ export async function prepareSubject(name: SystemName): Promise<Subject> {
         name,
         client: name,
         title: `three etcd ${etcdVersion()}`,
+      };
+    case "paxlock-deployed":
+      return {
+        ...generatedDeployment(),
+        name,
+        client: "paxlock",
+        title: `${paxlockService().title()} with TLS, a tenant and agents`,
+        locks: ["simple", "Redisson"],
+      };
+    case "etcd-tls":
+      return {
+        ...(await secureEtcd()),
+        name,
+        client: "etcd",
+        title: `three etcd ${etcdVersion()} with TLS and a login`,
+        locks: ["simple"],
       };
     case "zookeeper":
       return prepareZookeeper();

@@ -1,6 +1,7 @@
 /** How the fault benchmark starts, loads and observes each system. Both have their default settings. */
 import { readStatus } from "../../src/admin/status.ts";
 import { viewCluster } from "../../src/commands/paxos/cluster-view.ts";
+import type { AgentProcess } from "../../test/support/agent-process.ts";
 import type { SpawnOptions } from "../../test/support/managed-process.ts";
 import { paxlockCommand } from "../../test/support/paxlock-process.ts";
 import { RespClient } from "../../test/support/resp-client.ts";
@@ -29,6 +30,10 @@ export interface MemberState {
 
 /** The part of a system that a testbed needs to start its servers and find their leader. */
 export interface Servers {
+  /** Writes the files that the servers need. `directory` is the parent of their data directories. */
+  prepare?(all: readonly Member[], directory: string): void | Promise<void>;
+  /** Creates the clients' login once there is a leader. Returns no agents, or a new one for each member. */
+  admitClients?(all: readonly Member[], directory: string): Promise<readonly AgentProcess[]>;
   command(member: Member, all: readonly Member[]): SpawnOptions;
   /** Identifies the member that opened a peer connection, unless it uses Paxlock's handshake. */
   callerOf?(firstBytes: Buffer, all: readonly Member[]): number | undefined;
@@ -49,37 +54,37 @@ async function call({ clientPort: port }: Member, ...words: readonly string[]) {
   return client.call(...words).finally(() => client.close());
 }
 
-const statusOf = (asked: Member, { id } = asked) =>
-  call(asked, "PAXOS.STATUS", `${id}`).then(readStatus, () => null);
+const statusOf = (asked: Member, { id } = asked, send = call) =>
+  send(asked, "PAXOS.STATUS", `${id}`).then(readStatus, () => null);
+
+export function peerOptions({ peerPort }: Member, all: readonly Member[]): string[] {
+  const peers = all.map((peer) => `${peer.id}=127.0.0.1:${peer.proxyPort}`);
+  return ["--peer-bind", `127.0.0.1:${peerPort}`, "--peers", peers.join()];
+}
 
 /** `root` selects the build of another commit. */
-export function paxlockServer(
-  { id, directory, clientPort, peerPort }: Member,
-  all: readonly Member[],
-  root?: URL,
-): SpawnOptions {
-  const args = [
-    ...["serve", "--node-id", `${id}`, "--dir", directory, "--port", `${clientPort}`],
-    ...["--peer-bind", `127.0.0.1:${peerPort}`],
-    ...["--peers", all.map((peer) => `${peer.id}=127.0.0.1:${peer.proxyPort}`).join()],
-  ];
-  return paxlockCommand(args, {}, undefined, root);
+export function paxlockServer(member: Member, all: readonly Member[], root?: URL): SpawnOptions {
+  const { id, directory, clientPort } = member;
+  const args = ["serve", "--node-id", `${id}`, "--dir", directory, "--port", `${clientPort}`];
+  return paxlockCommand([...args, ...peerOptions(member, all)], {}, undefined, root);
+}
+
+export async function paxlockState(member: Member, send = call): Promise<MemberState | null> {
+  const group = (await statusOf(member, member, send))?.groups[0];
+  if (group === undefined) return null;
+  const { leader, ballot, appliedIndex } = group;
+  return {
+    leads: leader === member.id,
+    leader: leader ? `${leader} ${ballot}` : null,
+    appliedIndex,
+  };
 }
 
 export const PAXLOCK: System = {
   name: "Paxlock",
   openClient: openRedisScript,
   command: paxlockServer,
-  async state(member) {
-    const group = (await statusOf(member))?.groups[0];
-    if (group === undefined) return null;
-    const { leader, ballot, appliedIndex } = group;
-    return {
-      leads: leader === member.id,
-      leader: leader ? `${leader} ${ballot}` : null,
-      appliedIndex,
-    };
-  },
+  state: paxlockState,
   store: (member, key, value) => call(member, "SET", key, value),
   async findings(asked, all) {
     const replies = await Promise.all(all.map((member) => statusOf(asked, member)));
@@ -110,18 +115,27 @@ interface EtcdStatus {
   readonly raftAppliedIndex: string;
 }
 
-export const ETCD: System = {
-  name: "etcd",
-  openClient: openEtcdTransaction,
-  command: ({ id, directory, clientPort, peerPort, proxyPort }, all) => ({
+export function etcdServer(
+  { id, directory, clientPort, peerPort, proxyPort }: Member,
+  all: readonly Member[],
+  scheme = "http",
+): SpawnOptions {
+  const url = (port: number): string => `${scheme}://127.0.0.1:${port}`;
+  return {
     command: etcdProgram(),
     args: [
       ...["--name", `${id}`, "--data-dir", directory, "--logger", "zap", "--log-level", "error"],
-      ...["--listen-client-urls", urlOf(clientPort), "--advertise-client-urls", urlOf(clientPort)],
-      ...["--listen-peer-urls", urlOf(peerPort), "--initial-advertise-peer-urls", urlOf(proxyPort)],
-      ...["--initial-cluster", all.map((peer) => `${peer.id}=${urlOf(peer.proxyPort)}`).join()],
+      ...["--listen-client-urls", url(clientPort), "--advertise-client-urls", url(clientPort)],
+      ...["--listen-peer-urls", url(peerPort), "--initial-advertise-peer-urls", url(proxyPort)],
+      ...["--initial-cluster", all.map((peer) => `${peer.id}=${url(peer.proxyPort)}`).join()],
     ],
-  }),
+  };
+}
+
+export const ETCD: System = {
+  name: "etcd",
+  openClient: openEtcdTransaction,
+  command: etcdServer,
   callerOf(firstBytes, all) {
     const url = /^x-peerurls: (\S+)/im.exec(firstBytes.toString("latin1"))?.[1];
     return all.find(({ proxyPort }) => urlOf(proxyPort) === url)?.id;

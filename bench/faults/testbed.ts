@@ -4,6 +4,7 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { present } from "../../src/base/assert.ts";
+import type { AgentProcess } from "../../test/support/agent-process.ts";
 import { FlakyNetwork } from "../../test/support/flaky-proxy.ts";
 import { ManagedProcess } from "../../test/support/managed-process.ts";
 import { freePort } from "../../test/support/ports.ts";
@@ -27,6 +28,8 @@ const ALL_INSTRUMENTS: Instruments = { linkProxy: true, fsyncFilter: true, fileL
 export class Testbed<S extends Servers = System> {
   readonly system: S;
   readonly members: Member[] = [];
+  /** In the order of the members. Empty if clients connect directly. */
+  readonly agents: AgentProcess[] = [];
   readonly network: FlakyNetwork;
   readonly #directory: string;
   readonly #instruments: Instruments;
@@ -56,8 +59,17 @@ export class Testbed<S extends Servers = System> {
       const directory = join(this.#directory, `${id}`);
       this.members.push({ id, directory, clientPort, peerPort, proxyPort });
     }
+    await this.system.prepare?.(this.members, this.#directory);
     for (const member of this.members) this.start(member);
     await this.leader();
+    this.agents.push(...((await this.system.admitClients?.(this.members, this.#directory)) ?? []));
+    for (const [index, agent] of this.agents.entries())
+      await agent.until(() => agent.nodePort === this.members[index]?.clientPort);
+  }
+
+  /** The port through which an application reaches the member. */
+  applicationPort(member: Member): number {
+    return this.agents[this.members.indexOf(member)]?.port ?? member.clientPort;
   }
 
   start(member: Member): void {
@@ -89,7 +101,7 @@ export class Testbed<S extends Servers = System> {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.all([...this.#servers.values()].map((server) => server.end("SIGKILL")));
+    await Promise.all([...this.agents, ...this.#servers.values()].map((one) => one.end("SIGKILL")));
     await this.network.close();
     rmSync(this.#directory, { recursive: true, force: true });
   }

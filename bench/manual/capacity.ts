@@ -1,4 +1,5 @@
 /** The manual's tables of Paxlock alone. */
+import { deployedCostTable } from "../cost/deployed-results.ts";
 import { followersTable } from "../followers/table.ts";
 import { trafficTable } from "../traffic/tables.ts";
 import type { FigureRow, LoadRow } from "../report.ts";
@@ -34,6 +35,7 @@ function byCase(rows: readonly Row[] | null, names: RegExp): [string, string, st
 }
 
 export const CAPACITY: Tables<Report> = {
+  "deployed-cost": ({ deployedCost }) => deployedCostTable(deployedCost ?? []),
   "follower-reads": ({ followerReads }) => followersTable(followerReads ?? []),
   "follower-writes": ({ followerWrites }) => followersTable(followerWrites ?? []),
   "idle-traffic": ({ traffic }) => trafficTable(traffic ?? [], "idle"),

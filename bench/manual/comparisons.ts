@@ -4,20 +4,25 @@ import { loadName, type DeploymentsReport } from "../deployments/results.ts";
 import type { PeerRow, Workload } from "../peers/results.ts";
 import { thousands } from "../report.ts";
 import type { Report } from "../results.ts";
-import { pivot, rounded, type Tables } from "./table.ts";
+import { pivot, rounded, type Table, type Tables } from "./table.ts";
 
 type Row = DeploymentsReport["rows"][number];
 
-const TITLES = new Map([
+const PLAIN = new Map([
   ["paxlock", "Paxlock"],
   ["etcd", "etcd"],
   ["zookeeper", "ZooKeeper"],
 ]);
 
-/** Leaves out earlier commits of Paxlock. */
-function deployed({ deployments }: Report): Row[] {
+const SECURE = new Map([
+  ["paxlock-deployed", "Paxlock, deployed"],
+  ["etcd-tls", "etcd, TLS"],
+]);
+
+/** Leaves out the systems without a title, such as earlier commits of Paxlock. */
+function deployed({ deployments }: Report, titles = PLAIN): Row[] {
   return (deployments?.rows ?? []).flatMap((row) => {
-    const system = TITLES.get(row.system);
+    const system = titles.get(row.system);
     return system === undefined ? [] : [{ ...row, system }];
   });
 }
@@ -28,9 +33,25 @@ function latency({ medianMs, remarks }: Row): string {
   return isValid ? rounded(medianMs.median) : "overloaded";
 }
 
-function usage({ serverMicros, residentBytes }: Row): string {
-  const cpu = serverMicros === null ? "overloaded" : `${thousands(serverMicros)} µs`;
+function usage({ serverMicros, agentMicros, residentBytes }: Row): string {
+  const agents = agentMicros ? ` + ${thousands(agentMicros)}` : "";
+  const cpu = serverMicros === null ? "overloaded" : `${thousands(serverMicros)}${agents} µs`;
   return `${cpu}, ${thousands(residentBytes / 1e6)} MB`;
+}
+
+function openLoop(report: Report, titles: Map<string, string>): Table {
+  return pivot(
+    "topology, pairs/s",
+    deployed(report, titles).flatMap((row) => {
+      if (!("rate" in row.load)) return [];
+      const name = `${row.topology}, ${thousands(row.load.rate)}`;
+      const { roundTripMs, fsyncMs } = DELAYS[row.topology];
+      const limit = rounded(roundTripMs + fsyncMs + report.machine.diskSyncMs.median);
+      const cell = [name, row.system, latency(row)] as const;
+      const isFirst = row.system.startsWith("Paxlock") && row.load.at === "leader";
+      return isFirst ? [[name, "physical limit", limit] as const, cell] : [cell];
+    }),
+  );
 }
 
 function peerRows({ peers }: Report, kind: Workload["kind"]): (PeerRow & { size: number })[] {
@@ -43,7 +64,7 @@ export const COMPARISONS: Tables<Report> = {
   "closed-loop": (report) =>
     pivot(
       "load",
-      deployed(report)
+      deployed(report, new Map([...PLAIN, ...SECURE]))
         .filter(({ load }) => "workers" in load)
         .map((row) => [
           loadName(row.load),
@@ -51,19 +72,8 @@ export const COMPARISONS: Tables<Report> = {
           `${thousands(row.pairsPerSecond.median)} (${usage(row)})`,
         ]),
     ),
-  "open-loop": (report) =>
-    pivot(
-      "topology, pairs/s",
-      deployed(report).flatMap((row) => {
-        if (!("rate" in row.load)) return [];
-        const name = `${row.topology}, ${thousands(row.load.rate)}`;
-        const { roundTripMs, fsyncMs } = DELAYS[row.topology];
-        const limit = rounded(roundTripMs + fsyncMs + report.machine.diskSyncMs.median);
-        const cell = [name, row.system, latency(row)] as const;
-        const isFirst = row.system === "Paxlock" && row.load.at === "leader";
-        return isFirst ? [[name, "physical limit", limit] as const, cell] : [cell];
-      }),
-    ),
+  "open-loop": (report) => openLoop(report, PLAIN),
+  "secure-open-loop": (report) => openLoop(report, SECURE),
   "open-loop-usage": (report) =>
     pivot(
       "topology",

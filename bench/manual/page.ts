@@ -13,6 +13,8 @@ export function withResults(page: string, reports: readonly Report[]): string {
     if (!versions.commit) throw new Error(`${command} did not run on a committed version of src`);
     if ([...(peers?.failures ?? []), ...(deployments?.failures ?? [])].length > 0)
       throw new Error(`${command} has failed measurements`);
+    if ((deployments?.stillRising.length ?? 0) > 0)
+      throw new Error(`${command} measured a throughput that was still rising`);
   }
   return page.replace(BLOCK, (block, name: string) => {
     const body = resultsOf(name, reports);

@@ -120,7 +120,9 @@ suite(
 
     test("the cost suite reports every metric for this checkout and for a commit", async () => {
       await withTemporaryDirectory(async (directory) => {
-        const [, ...found] = rows(await output(["cost", "HEAD", "--short", "--dir", directory]));
+        const [, ...found] = rows(
+          await output(["cost", "HEAD", "--part", "direct", "--short", "--dir", directory]),
+        );
         const metrics = ["function calls", "allocated bytes", "reads and writes", "CPU time, µs"];
         assert.equal([...new Set(found.map(([, metric]) => metric))], metrics);
         for (const row of found)

@@ -1,8 +1,9 @@
 /** Runs short forms of the deployments benchmark. ZooKeeper takes part if it is installed. */
 // runner: release
-// runner: online (Go downloads etcd and the clients)
+// runner: online (Go downloads etcd and the clients, and Maven downloads Redisson)
 // runner: timed (unfinished pairs fail after five seconds)
 import * as assert from "uvu/assert";
+import { measureDeployedCost } from "../../bench/cost/deployed.ts";
 import { measureDeployments } from "../../bench/deployments/deployments.ts";
 import { readPlan } from "../../bench/deployments/plan.ts";
 import { zookeeperService } from "../../bench/peers/servers/zookeeper.ts";
@@ -12,6 +13,8 @@ import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 const system = [
   "paxlock",
   "etcd",
+  "paxlock-deployed",
+  "etcd-tls",
   ...(zookeeperService().missing().length > 0 ? [] : ["zookeeper"]),
 ];
 
@@ -27,11 +30,30 @@ async function measure(loop: string, topology: string) {
 suite(
   "bench/deployments",
   (test) => {
-    test("both kinds of lock work on every system", async () => {
+    test("every system takes its kinds of lock", async () => {
       const rows = await measure("closed", "machine");
-      assert.is(rows.length, 4 * system.length);
+      // The two systems with TLS take no queued lock.
+      assert.is(rows.length, 4 * (system.length - 2) + 5);
+      assert.equal(
+        rows.filter((row) => row.agentMicros).map((row) => `${row.system} ${row.load.lock}`),
+        ["simple", "simple", "Redisson"].map((lock) => `paxlock-deployed ${lock}`),
+      );
       for (const row of rows)
         assert.ok(row.pairsPerSecond.min > 0 && row.remarks.length === 0, JSON.stringify(row));
+    });
+
+    test("the cost suite has three ratios, and agents only in the generated deployment", async () => {
+      const costs = await withTemporaryDirectory((directory) =>
+        measureDeployedCost({ directory, rounds: 1, short: true, progress: () => undefined }),
+      );
+      assert.equal(
+        costs.map(({ ratio }) => Number.isFinite(ratio?.median)),
+        [false, true, true, true],
+      );
+      assert.equal(
+        costs.map(({ agentMicros }) => agentMicros.median > 0),
+        [false, false, true, true],
+      );
     });
 
     test("reads work on every system", async () => {
@@ -48,5 +70,5 @@ suite(
         assert.ok(row.medianMs.min >= 30 && row.medianMs.max < Infinity, JSON.stringify(row));
     });
   },
-  { timeoutMs: 600_000, needs: ["go", "cc"] },
+  { timeoutMs: 600_000, needs: ["go", "cc", "java", "javac", "mvn"] },
 );

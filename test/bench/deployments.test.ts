@@ -1,6 +1,7 @@
 /** The options and the arithmetic of the deployments benchmark. */
 // runner: slow
 import * as assert from "uvu/assert";
+import { deployedCostTable, summarizeCosts } from "../../bench/cost/deployed-results.ts";
 import type { Sample } from "../../bench/deployments/load.ts";
 import { planError, readPlan } from "../../bench/deployments/plan.ts";
 import { deploymentsText, summarizeSamples } from "../../bench/deployments/results.ts";
@@ -14,6 +15,8 @@ function sample(arrived: number, completed = arrived, succeeded = arrived): Samp
     error: "",
     seconds: 1,
     serverCpuSeconds: 1,
+    leaderCpuSeconds: 0.5,
+    agentCpuSeconds: 0.25,
     clientCpuSeconds: 0,
     residentBytes: 0,
     roundTripMs: 2.5,
@@ -25,7 +28,7 @@ suite("bench/deployments", (test) => {
   test("the closed loop runs only on one machine", () => {
     assert.equal(
       readPlan({}).stages.map(({ loads }) => loads.length),
-      [16, 12, 12],
+      [17, 12, 12],
     );
     assert.match(planError({ loop: ["closed"], topology: ["zones"] }, true) ?? "", "machine");
   });
@@ -50,6 +53,17 @@ suite("bench/deployments", (test) => {
   test("the p99 needs 500 samples over all rounds", () => {
     assert.is(summarizeSamples([sample(250)]).p99Ms, null);
     assert.is(summarizeSamples([sample(250), sample(250)]).p99Ms, 5);
+  });
+
+  test("costs are divided within rounds, and the nodes' cost excludes the agents", () => {
+    const costs = summarizeCosts([
+      { name: "first", samples: [1_000, 2_000, 4_000].map((pairs) => sample(pairs)) },
+      { name: "second", samples: [500, 2_000, 2_000].map((pairs) => sample(pairs)) },
+    ]);
+    assert.is(
+      deployedCostTable(costs).rows[1]?.join(" "),
+      "second 2,000 125 250 500 2.00 (1.00–2.00)",
+    );
   });
 
   test("the limit at a follower is one configured round trip and one fsync", () => {

@@ -63,10 +63,12 @@ suite("bench/manual", (test) => {
     assert.is(withResults(filled(), [larger]), filled().replace("2 cores (CPU)", "4 cores (CPU)"));
   });
 
-  test("short and failed runs, and those of uncommitted source, are rejected", () => {
+  test("short, failed and cold runs, and those of uncommitted source, are rejected", () => {
     const versions = { node: "v20.1.0", paxlock: "0.9.0", commit: null };
     assert.throws(() => withResults(PAGE, [report({ versions })]), /committed version/);
     assert.throws(() => withResults(PAGE, [report({ short: true })]), /short run/);
     assert.throws(() => withResults(PAGE, [report({ peers: { failures: ["x"] } })]), /failed/);
+    const deployments = { stillRising: ["x"] };
+    assert.throws(() => withResults(PAGE, [report({ deployments })]), /still rising/);
   });
 });

@@ -61,6 +61,12 @@ suite("benchmark options", (test) => {
     assert.match(message("agent", "peers", "--part", "cpu"), /either/);
   });
 
+  test("--part selects parts of the cost suite", () => {
+    const parsed = parseOptions(["cost", "HEAD", "--part", "deployed"]);
+    assert.equal(parsed.kind === "run" ? parsed.options.costParts : null, ["deployed"]);
+    assert.is(message("cost", "--part", "cpu"), 'unknown part "cpu"');
+  });
+
   test("--part selects parts of the peers suite", () => {
     const parsed = parseOptions(["peers", "--part", "locks", "--part", "failover"]);
     assert.equal(parsed.kind === "run" ? parsed.options.parts : null, ["failover", "locks"]);

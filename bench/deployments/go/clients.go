@@ -2,8 +2,12 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
+	"flag"
 	"fmt"
+	"os"
 	"strconv"
 	"time"
 
@@ -18,6 +22,14 @@ const (
 	lease        = 30 * time.Second
 	owner        = "0123456789abcdef0123456789abcdef"
 	unlockScript = `if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end`
+)
+
+var (
+	ownConnections = flag.Bool("own-connections", false, "give each worker a connection")
+	recordingPath  = flag.String("replay", "", "file of Redisson's commands, which replace Paxlock's simple lock")
+	caPath         = flag.String("ca", "", "CA certificate, if etcd uses TLS")
+	user           = flag.String("user", "", "user of etcd")
+	password       = flag.String("password", "", "password of that user")
 )
 
 // Requests have no deadline, which would cost each of them a timer.
@@ -50,12 +62,24 @@ func connect(system, address string, kind requestKind) (locker, error) {
 	return nil, fmt.Errorf("unknown system %q", system)
 }
 
+func call(client rueidis.Client, words ...string) rueidis.RedisResult {
+	return client.Do(ctx, client.B().Arbitrary(words...).Build())
+}
+
+func released(reply rueidis.RedisResult) error {
+	count, err := reply.AsInt64()
+	if err == nil && count != 1 {
+		return errors.New("the lock was not held")
+	}
+	return err
+}
+
 func connectPaxlock(address string, kind requestKind) (locker, error) {
 	client, err := rueidis.NewClient(rueidis.ClientOption{
 		InitAddress:       []string{address},
 		ForceSingleClient: true,
 		PipelineMultiplex: -1, // One connection, as the other clients have.
-		AlwaysPipelining:  true,
+		AlwaysPipelining:  !*ownConnections,
 		DisableCache:      true,
 		DisableRetry:      true,
 	})
@@ -67,21 +91,14 @@ func connectPaxlock(address string, kind requestKind) (locker, error) {
 			return noUnlock, client.Do(ctx, client.B().Exists().Key(key).Build()).Error()
 		}, nil
 	}
-	released := func(reply rueidis.RedisResult) error {
-		count, err := reply.AsInt64()
-		if err == nil && count != 1 {
-			return errors.New("the lock was not held")
-		}
-		return err
+	if *recordingPath != "" {
+		return replay(client, *recordingPath)
 	}
 	if kind == queuedLock {
 		leaseMs := strconv.FormatInt(lease.Milliseconds(), 10)
-		call := func(words ...string) rueidis.RedisResult {
-			return client.Do(ctx, client.B().Arbitrary(words...).Build())
-		}
 		return func(key string) (func() error, error) {
-			unlock := func() error { return released(call("LOCK.RELEASE", key, owner)) }
-			return unlock, call("LOCK.ACQUIRE", key, owner, leaseMs).Error()
+			unlock := func() error { return released(call(client, "LOCK.RELEASE", key, owner)) }
+			return unlock, call(client, "LOCK.ACQUIRE", key, owner, leaseMs).Error()
 		}, nil
 	}
 	script := rueidis.NewLuaScript(unlockScript)
@@ -93,7 +110,16 @@ func connectPaxlock(address string, kind requestKind) (locker, error) {
 }
 
 func connectEtcd(address string, kind requestKind) (locker, error) {
-	client, err := clientv3.New(clientv3.Config{Endpoints: []string{address}, Logger: zap.NewNop()})
+	config := clientv3.Config{Endpoints: []string{address}, Logger: zap.NewNop(), Username: *user, Password: *password}
+	if *caPath != "" {
+		certificate, err := os.ReadFile(*caPath)
+		if err != nil {
+			return nil, err
+		}
+		config.TLS = &tls.Config{RootCAs: x509.NewCertPool()}
+		config.TLS.RootCAs.AppendCertsFromPEM(certificate)
+	}
+	client, err := clientv3.New(config)
 	if err != nil {
 		return nil, err
 	}

@@ -149,8 +149,12 @@ func main() {
 		kind = queuedLock
 	}
 	r := run{result: result{AcquireMs: []float64{}}}
-	for _, address := range flag.Args() {
-		connection, err := connect(*system, address, kind)
+	connections := flag.NArg()
+	if *ownConnections {
+		connections = max(connections, *workers)
+	}
+	for index := range connections {
+		connection, err := connect(*system, flag.Arg(index%flag.NArg()), kind)
 		check(err)
 		r.lockers = append(r.lockers, connection)
 	}

@@ -1,0 +1,49 @@
+/** The results of the `deployed` part of the cost benchmark. */
+import type { Sample } from "../deployments/load.ts";
+import type { Table } from "../manual/table.ts";
+import { thousands } from "../report.ts";
+import { ratios, summarize, type Summary } from "../statistics.ts";
+
+export interface DeployedCost {
+  readonly name: string;
+  readonly pairsPerSecond: Summary;
+  /** CPU time per pair of all three nodes, of their leader, and of all agents. */
+  readonly nodeMicros: Summary;
+  readonly leaderMicros: Summary;
+  readonly agentMicros: Summary;
+  /** `nodeMicros` divided by that of the previous case, round by round. */
+  readonly ratio: Summary | null;
+}
+
+export function summarizeCosts(
+  cases: readonly { readonly name: string; readonly samples: readonly Sample[] }[],
+): DeployedCost[] {
+  const costs: DeployedCost[] = [];
+  for (const { name, samples } of cases) {
+    const perPair = (field: `${"server" | "leader" | "agent"}CpuSeconds`): Summary =>
+      summarize(samples.map((one) => (1e6 * one[field]) / one.completed));
+    const [nodeMicros, previous] = [perPair("serverCpuSeconds"), costs.at(-1)?.nodeMicros];
+    costs.push({
+      name,
+      pairsPerSecond: summarize(samples.map((one) => one.completed / one.seconds)),
+      nodeMicros,
+      leaderMicros: perPair("leaderCpuSeconds"),
+      agentMicros: perPair("agentCpuSeconds"),
+      ratio: previous === undefined ? null : ratios(nodeMicros.values, previous.values),
+    });
+  }
+  return costs;
+}
+
+export function deployedCostTable(costs: readonly DeployedCost[]): Table {
+  return {
+    head: ["case", "pairs/s", "agents, µs", "leader, µs", "all nodes, µs", "÷ previous row"],
+    rows: costs.map(({ name, pairsPerSecond, agentMicros, leaderMicros, nodeMicros, ratio }) => [
+      name,
+      ...[pairsPerSecond, agentMicros, leaderMicros, nodeMicros].map(({ median }) =>
+        median === 0 ? "" : thousands(median),
+      ),
+      ratio ? `${ratio.median.toFixed(2)} (${ratio.min.toFixed(2)}–${ratio.max.toFixed(2)})` : "",
+    ]),
+  };
+}
