@@ -69,7 +69,7 @@ export class WorkCounter implements MatchBudget {
   #totalMax = 0;
   #freePreparation = 0;
   /** The scripts whose compilation the operation has paid for. They are certainly in the engine's cache. */
-  readonly #compiled = new Set<string>();
+  #compiled: Set<string> | null = null;
   #compiledBytes = 0;
   /** The sizes of the collections at all removals that have not been charged yet. */
   #removals = 0;
@@ -191,16 +191,16 @@ export class WorkCounter implements MatchBudget {
 
   /** Engines cache different scripts, so an operation pays as if it had started with an empty cache. */
   compiled({ sha, steps, bytes }: CompileCost): void {
-    if (!this.#hasFuel || this.#compiled.has(sha)) return;
+    if (!this.#hasFuel || this.#compiled?.has(sha) === true) return;
     this.prepared(INTERPRETER_STEPS * steps);
     if (bytes === null) return;
     if (this.#compiledBytes + bytes > SCRIPT_IMAGES_BYTES_MAX) this.#forgetCompiled();
-    this.#compiled.add(sha);
+    (this.#compiled ??= new Set()).add(sha);
     this.#compiledBytes += bytes;
   }
 
   #forgetCompiled(): void {
-    this.#compiled.clear();
+    this.#compiled = null;
     this.#compiledBytes = 0;
   }
 

@@ -118,9 +118,10 @@ export class LuaVm {
   readonly #reader: ReplyReader;
   /** The memory image before any script is loaded. */
   readonly #blank: LuaImage;
-  /** An LRU cache of compiled scripts by SHA, with the most recently used one last. */
-  readonly #images = new Map<string, Compiled>();
+  /** An LRU cache of compiled scripts by SHA. A use only sets a number, because reordering a map creates garbage. */
+  readonly #images = new Map<string, { readonly compiled: Compiled; lastUse: number }>();
   #imageBytes = 0;
+  #uses = 0;
 
   // The arguments and results of `#load` and `#execute`. Passing them in fields avoids a closure per run.
   #source = "";
@@ -173,9 +174,8 @@ export class LuaVm {
   compile(sha: string, source: string): Compiled {
     const known = this.#images.get(sha);
     if (known !== undefined) {
-      this.#images.delete(sha);
-      this.#images.set(sha, known);
-      return known;
+      known.lastUse = this.#uses += 1;
+      return known.compiled;
     }
     this.#problem = null;
     this.#source = source;
@@ -328,14 +328,13 @@ export class LuaVm {
   }
 
   #keep(compiled: Compiled): void {
-    const { sha } = compiled;
-    this.#images.set(sha, compiled);
     this.#imageBytes += compiled.bytes ?? 0;
-    for (const [oldest, { bytes }] of this.#images) {
-      if (this.#imageBytes <= SCRIPT_IMAGES_BYTES_MAX || oldest === sha) break;
-      this.#images.delete(oldest);
-      this.#imageBytes -= bytes ?? 0;
+    while (this.#imageBytes > SCRIPT_IMAGES_BYTES_MAX && this.#images.size > 0) {
+      const oldest = [...this.#images.values()].reduce((a, b) => (a.lastUse < b.lastUse ? a : b));
+      this.#images.delete(oldest.compiled.sha);
+      this.#imageBytes -= oldest.compiled.bytes ?? 0;
     }
+    this.#images.set(compiled.sha, { compiled, lastUse: (this.#uses += 1) });
   }
 
   #setUp(names: readonly string[], redisVersion: string, libraries: ScriptLibraries): void {

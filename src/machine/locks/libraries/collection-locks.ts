@@ -87,7 +87,8 @@ const SCANS_PER_FIELD_HOLDER = 6;
 export class CollectionLocks {
   readonly #host: Host;
   readonly #notifier: LockNotifier;
-  readonly #pending = new NameMap<Changes>();
+  /** A long-lived map would keep its cleared entries alive until V8's next full collection. */
+  #pending: NameMap<Changes> | null = null;
 
   constructor(host: Host, notifier: LockNotifier) {
     this.#host = host;
@@ -168,14 +169,14 @@ export class CollectionLocks {
 
   /** Brings the holders of all changed keys up to date. Call this when an operation ends. */
   settle(): void {
-    if (this.#pending.size === 0) return;
+    if (this.#pending === null) return;
     for (const changes of this.#pending.values()) this.#settle(changes);
-    this.#pending.clear();
+    this.#pending = null;
   }
 
   /** Like {@link settle}, for one key in the middle of an operation. `reason` is reported for ended fields. */
   settleKey(db: number, key: string, reason = ""): void {
-    if (this.#pending.size === 0) return;
+    if (this.#pending === null) return;
     const changes = this.#pending.get(`${db} ${key}`);
     if (changes === undefined) return;
     this.#pending.delete(`${db} ${key}`);
@@ -184,7 +185,7 @@ export class CollectionLocks {
 
   /** Drops the changes of an operation that was rolled back. */
   forget(): void {
-    this.#pending.clear();
+    this.#pending = null;
   }
 
   /**
@@ -199,7 +200,7 @@ export class CollectionLocks {
       item.deadlineMs !== 0 && this.#host.level >= FEATURES.lockView && !isRedlockDatabase(item.db);
     if (holds === null && !mayBecomeLock && !item.content?.leases) return null;
     const name = `${item.db} ${item.key}`;
-    let changes = this.#pending.get(name);
+    let changes = (this.#pending ??= new NameMap()).get(name);
     if (changes === undefined) this.#pending.set(name, (changes = new Changes(item)));
     return changes;
   }
