@@ -98,6 +98,11 @@ export class TenantWork {
   }
 }
 
+/** True if the steps of the running operation have no effect on the state, unless they reach the step limit. */
+export function hasFreeSteps({ level, work }: Keyspace): boolean {
+  return level >= FEATURES.restrictedScripts && work.stepsMax === null;
+}
+
 /** Returns the database of the tenant to charge, or null if the operation is cheap or has no tenant. */
 export function payerOf(operation: Operation): number | null {
   if (operation.kind === "transaction") {

@@ -3,6 +3,7 @@
  * all requests from Redis lock clients. Anything else, including a failed unlock, takes the general path.
  * `test/script/unlock-shortcut.test.ts` compares the state, replies and events with those of Lua.
  */
+import { hasFreeSteps } from "./tenant-work.ts";
 import { isTenantDatabase } from "./namespace.ts";
 import { isDue } from "./keyspace/item.ts";
 import type { Keyspace } from "./keyspace/keyspace.ts";
@@ -15,7 +16,9 @@ export function tryUnlock(
   { db, keys, args, readOnly, access }: EvalOperation,
   commands: MachineCommands,
 ): boolean {
-  if (readOnly || keys.length !== 1 || isTenantDatabase(db)) return false;
+  if (readOnly || keys.length !== 1) return false;
+  // The general path charges a tenant whose steps are limited.
+  if (isTenantDatabase(db) && !hasFreeSteps(keyspace)) return false;
   if (keyspace.events.wantsReads || keyspace.restoreState.isActive) return false;
   if (access !== undefined && commands.mayCallDirectly?.(access, keys) !== true) return false;
   const key = keys[0] as string;
