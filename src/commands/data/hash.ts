@@ -39,11 +39,8 @@ export function put(
   lease: FieldLease | null | "keep" = null,
 ): number | ErrorReply {
   const { value: hash } = place;
-  const wanted = new NameMap<string>();
-  for (let index = 0; index < pairs.length; index += 2) {
-    wanted.set(pairs[index] ?? "", pairs[index + 1] ?? "");
-  }
-  const long = nameError(wanted.keys());
+  const wanted = pairs.length === 2 ? [pairs as readonly [string, string]] : lastValues(pairs);
+  const long = nameError(wanted.map(([field]) => field));
   if (long !== null) return long;
   let added = 0;
   let bytes = 0;
@@ -64,6 +61,15 @@ export function put(
     }
   });
   return error ?? added;
+}
+
+/** Returns each field once, with its last value. */
+function lastValues(pairs: readonly string[]): (readonly [string, string])[] {
+  const values = new NameMap<string>();
+  for (let index = 0; index < pairs.length; index += 2) {
+    values.set(pairs[index] ?? "", pairs[index + 1] ?? "");
+  }
+  return [...values];
 }
 
 /** Writing a field's own value without a TTL keeps its hold, so a tenant's LEASE limit rejects it like HPERSIST. */
@@ -111,7 +117,7 @@ function increment(keyspace: Keyspace, args: readonly string[], db: number): Rep
   if ("text" in place) return place;
   const present = parseInteger(place.value.fields.get(field) ?? "0");
   if (present === null) return errors.HASH_NOT_AN_INTEGER;
-  const sum = add(present, BigInt(step));
+  const sum = add(present, step);
   if (sum === null) return errors.INCREMENT_OVERFLOW;
   const done = put(place, [field, String(sum)], "hincrby", "keep");
   return typeof done === "number" ? sum : done;

@@ -34,13 +34,13 @@ export function isInt64(value: bigint): boolean {
 }
 
 /** The 64-bit sum, a number when it is a safe integer; null when it overflows. */
-export function add(present: number | bigint, by: bigint): number | bigint | null {
+export function add(present: number | bigint, by: number | bigint): number | bigint | null {
   const step = Number(by);
   if (typeof present === "number" && Number.isSafeInteger(step)) {
     const sum = present + step;
     if (Number.isSafeInteger(sum)) return sum;
   }
-  const sum = BigInt(present) + by;
+  const sum = BigInt(present) + BigInt(by);
   if (!isInt64(sum)) return null;
   const number = Number(sum);
   return Number.isSafeInteger(number) ? number : sum;

@@ -23,7 +23,6 @@ import {
   COLLECTION_RENEWALS_MAX,
   STATE_DATABASES,
 } from "../../../base/limits.ts";
-import { NameMap } from "../../../base/name-map.ts";
 import { FEATURES } from "../../feature-level.ts";
 import type { Item } from "../../keyspace/item.ts";
 import { isDue } from "../../keyspace/item.ts";
@@ -37,6 +36,7 @@ import { layoutOf } from "./collection-layouts.ts";
 import type { Ending, KeyspacePort } from "../keyspace-port.ts";
 import { hasLapsed, isHelperCollection } from "./library-keys.ts";
 import type { LockNotifier } from "../lock-notifier.ts";
+import { PendingKeys } from "./pending-keys.ts";
 
 interface Host extends KeyspacePort {
   readonly tokenEpoch: number;
@@ -57,9 +57,9 @@ class Changes {
   readonly deadlineMs: Millis;
   readonly elements = new Set<string>();
   /** The owners that were removed because their lease had ended. */
-  readonly lapsed = new Set<string>();
+  lapsed: Set<string> | null = null;
   /** The fields whose holds end whatever the net effect is, see `ContentChange.ending`. */
-  readonly ended = new Map<string, Ending>();
+  ended: Map<string, Ending> | null = null;
   isRenewed = false;
   /** True if the key was deleted or created, so that any element may have changed. */
   isReplaced = false;
@@ -74,7 +74,7 @@ class Changes {
   }
 
   endingOf({ owner }: CollectionHold): Ending {
-    return this.lapsed.has(owner) ? "expired" : this.ending;
+    return this.lapsed?.has(owner) === true ? "expired" : this.ending;
   }
 }
 
@@ -87,8 +87,7 @@ const SCANS_PER_FIELD_HOLDER = 6;
 export class CollectionLocks {
   readonly #host: Host;
   readonly #notifier: LockNotifier;
-  /** A long-lived map would keep its cleared entries alive until V8's next full collection. */
-  #pending: NameMap<Changes> | null = null;
+  readonly #pending = new PendingKeys<Changes>();
 
   constructor(host: Host, notifier: LockNotifier) {
     this.#host = host;
@@ -108,8 +107,12 @@ export class CollectionLocks {
     if (changes === null) return;
     changes.elements.add(element);
     if (isFirstLease === true) changes.isReplaced = true;
-    if (ending !== undefined && !changes.ended.has(element)) changes.ended.set(element, ending);
-    if (isPurge) changes.lapsed.add(layoutOf(item.content as Content)?.ownerOf(element) ?? element);
+    if (ending !== undefined && changes.ended?.has(element) !== true)
+      (changes.ended ??= new Map()).set(element, ending);
+    if (isPurge)
+      (changes.lapsed ??= new Set()).add(
+        layoutOf(item.content as Content)?.ownerOf(element) ?? element,
+      );
   }
 
   /** Call this after the key's deadline has been set. */
@@ -135,7 +138,7 @@ export class CollectionLocks {
       const hasEnded = isOverdue
         ? layout?.claimOf(hold.owner) !== null
         : hasLapsed(this.#host, item, hold);
-      if (hasEnded) changes.lapsed.add(hold.owner);
+      if (hasEnded) (changes.lapsed ??= new Set()).add(hold.owner);
     }
     // RENAME gives the same value to another key.
     this.#attach(item, null);
@@ -169,23 +172,23 @@ export class CollectionLocks {
 
   /** Brings the holders of all changed keys up to date. Call this when an operation ends. */
   settle(): void {
-    if (this.#pending === null) return;
-    for (const changes of this.#pending.values()) this.#settle(changes);
-    this.#pending = null;
+    if (this.#pending.isEmpty) return;
+    this.#pending.forEach((changes) => this.#settle(changes));
+    this.#pending.clear();
   }
 
   /** Like {@link settle}, for one key in the middle of an operation. `reason` is reported for ended fields. */
   settleKey(db: number, key: string, reason = ""): void {
-    if (this.#pending === null) return;
-    const changes = this.#pending.get(`${db} ${key}`);
+    if (this.#pending.isEmpty) return;
+    const changes = this.#pending.get(db, key);
     if (changes === undefined) return;
-    this.#pending.delete(`${db} ${key}`);
+    this.#pending.delete(changes);
     this.#settle(changes, reason);
   }
 
   /** Drops the changes of an operation that was rolled back. */
   forget(): void {
-    this.#pending = null;
+    this.#pending.clear();
   }
 
   /**
@@ -199,10 +202,7 @@ export class CollectionLocks {
     const mayBecomeLock =
       item.deadlineMs !== 0 && this.#host.level >= FEATURES.lockView && !isRedlockDatabase(item.db);
     if (holds === null && !mayBecomeLock && !item.content?.leases) return null;
-    const name = `${item.db} ${item.key}`;
-    let changes = (this.#pending ??= new NameMap()).get(name);
-    if (changes === undefined) this.#pending.set(name, (changes = new Changes(item)));
-    return changes;
+    return this.#pending.get(item.db, item.key) ?? this.#pending.add(new Changes(item));
   }
 
   #settle(changes: Changes, reason = ""): void {
@@ -224,7 +224,7 @@ export class CollectionLocks {
       return;
     }
     this.#attach(item, holds);
-    for (const [owner, ending] of changes.ended) {
+    for (const [owner, ending] of changes.ended ?? []) {
       const hold = holds.get(owner);
       if (hold === undefined) continue;
       this.#notifier.notifyOfCollectionHold(ending, changes, hold, reason);
