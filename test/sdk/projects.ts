@@ -63,6 +63,14 @@ export async function goProgram(cwd: string, module: string, main: string): Prom
   return { command: join(cwd, "app"), args: [], cwd };
 }
 
+/** Downloads the libraries of a `pom.xml`, and returns their directory. */
+export async function javaLibraries(manifest: string): Promise<string> {
+  return cached([manifest], (to) => ({
+    command: "mvn",
+    args: ["-B", "-q", "-f", manifest, "dependency:copy-dependencies", `-DoutputDirectory=${to}`],
+  }));
+}
+
 /** Compiles `main` and the sources that it uses with the libraries of a `pom.xml`, and returns the command that runs it. */
 export async function javaProgram(
   cwd: string,
@@ -70,10 +78,7 @@ export async function javaProgram(
   main: string,
   ...moreJars: readonly string[]
 ): Promise<SpawnOptions> {
-  const jars = await cached([manifest], (to) => ({
-    command: "mvn",
-    args: ["-B", "-q", "-f", manifest, "dependency:copy-dependencies", `-DoutputDirectory=${to}`],
-  }));
+  const jars = await javaLibraries(manifest);
   const classes = ["-cp", [".", `${jars}/*`, ...moreJars].join(":")];
   await output({
     command: "javac",
