@@ -239,9 +239,9 @@ export class Executor implements OperationHost {
       body = operation.body;
       if (!reading) this.#cacheScript(operation.db, sha, body);
     }
-    const script = new RunningScript(this, operation);
     // Inside a transaction, an aborted script is rolled back together with the transaction.
     const ownsJournal = !reading && this.#newScripts === null;
+    const script = new RunningScript(this, operation, ownsJournal);
     if (ownsJournal) this.#beginUndo(operation);
     if (!reading) this.messages.beginScript(level);
     keyspace.inScript = !reading;

@@ -12,6 +12,7 @@ import {
   WHOLE_KEYSPACE,
   WRITE_IN_READ_ONLY_SCRIPT,
 } from "./error-replies.ts";
+import type { Item } from "./keyspace/item.ts";
 import { exists } from "./keyspace/key-operations.ts";
 import { valueOf } from "./keyspace/string-operations.ts";
 import { FEATURES } from "./feature-level.ts";
@@ -28,6 +29,11 @@ import { closedError } from "./restore/closed-error.ts";
 import { EVERY_SLOT } from "./results.ts";
 import type { DirectCommands, ScriptHost } from "./script/port.ts";
 import { stepLimitError } from "./step-limit.ts";
+import { hasFreeSteps } from "./tenant-work.ts";
+
+// The limits of `isSmallHashCall`.
+const FEW_TEXTS = 8;
+const SMALL_BYTES = 1_024;
 
 export class RunningScript implements ScriptHost, DirectCommands {
   readonly #keyspace: Keyspace;
@@ -35,6 +41,8 @@ export class RunningScript implements ScriptHost, DirectCommands {
   readonly #messages: MessageBudget;
   readonly #access: string | undefined;
   readonly #keys: readonly string[];
+  /** False in a transaction, whose commands share one step limit. */
+  readonly #isWholeOperation: boolean;
   #readOnly: boolean;
   #calls = 0;
   /** The current database. SELECT changes it only for the rest of the script. */
@@ -54,7 +62,9 @@ export class RunningScript implements ScriptHost, DirectCommands {
   constructor(
     host: OperationHost & { readonly keyspace: Keyspace; readonly messages: MessageBudget },
     script: Pick<EvalOperation, "db" | "readOnly" | "access" | "keys" | "confinedTo">,
+    isWholeOperation = false,
   ) {
+    this.#isWholeOperation = isWholeOperation;
     this.#keyspace = host.keyspace;
     this.#messages = host.messages;
     this.#host = host;
@@ -151,6 +161,14 @@ export class RunningScript implements ScriptHost, DirectCommands {
 
   get scanSteps(): number {
     return this.#keyspace.level < FEATURES.scriptsPayForScans ? 0 : this.#keyspace.scanned;
+  }
+
+  isSmallHashCall(): boolean {
+    const keyspace = this.#keyspace;
+    if (!this.#isWholeOperation || !hasFreeSteps(keyspace)) return false;
+    if (!areFewAndShort(this.#keys) || !areFewAndShort(keyspace.scriptArguments)) return false;
+    const database = keyspace.databaseIfInUse(this.#db);
+    return this.#keys.every((key) => isAbsentOrSmallHash(database?.get(key)));
   }
 
   forbidWrites(): void {
@@ -263,6 +281,18 @@ export class RunningScript implements ScriptHost, DirectCommands {
     }
     return applyOperation(this.#keyspace, inScript(operation), this.#host);
   }
+}
+
+function areFewAndShort(texts: readonly string[]): boolean {
+  return texts.length <= FEW_TEXTS && texts.every(({ length }) => length <= SMALL_BYTES);
+}
+
+function isAbsentOrSmallHash(item: Item | undefined): boolean {
+  if (item === undefined) return true;
+  const { content, lock } = item;
+  return (
+    lock === null && content?.type === "hash" && !content.leases && content.bytes <= SMALL_BYTES
+  );
 }
 
 /** Returns the steps for passing a reply to Lua. */

@@ -9,6 +9,7 @@ import { LuaVm } from "./lua-vm.ts";
 import { isUnlockProgram, LEAVE_TO_LUA, NATIVE_KEYS_MAX, NativeCall } from "./native-programs.ts";
 import { recognise, type NativeScript } from "./native-scripts.ts";
 import type { ScriptEngine, ScriptHost, ScriptOutcome, ScriptRun } from "./port.ts";
+import { REDISSON_SCRIPTS } from "./redisson-programs.ts";
 import { readShebang } from "./shebang.ts";
 
 export interface LuaEngineOptions {
@@ -24,6 +25,8 @@ interface Script {
   readonly noWrites: boolean;
   /** The TypeScript implementation of a recognised script, otherwise null. */
   readonly native: NativeScript | null;
+  /** Like `native`, but only for calls whose steps cannot matter. */
+  readonly hashLock: NativeScript | null;
 }
 
 /** Creates a script engine from the compiled Lua module. All groups of a node share one engine. */
@@ -63,7 +66,8 @@ class LuaEngine implements ScriptEngine {
   run(run: ScriptRun, host: ScriptHost): ScriptOutcome {
     const script = this.#script(run.sha, run.body);
     if ("text" in script) return { kind: "done", reply: script };
-    const { native } = script;
+    const isSmall = script.hashLock !== null && host.isSmallHashCall?.() === true;
+    const native = isSmall ? script.hashLock : script.native;
     if (native !== null && !run.readOnly && run.keys.length <= NATIVE_KEYS_MAX) {
       const reply = native.program(new NativeCall(run, host, native.callLines));
       if (reply !== LEAVE_TO_LUA) return { kind: "done", reply };
@@ -113,7 +117,8 @@ class LuaEngine implements ScriptEngine {
     if ("text" in shebang) return shebang;
     const { source, noWrites } = shebang;
     const native = noWrites || this.#luaOnly ? null : recognise(source);
-    const script = { source, noWrites, native };
+    const hashLock = this.#luaOnly ? null : (REDISSON_SCRIPTS.get(sha) ?? null);
+    const script = { source, noWrites, native, hashLock };
     // This is only a cache, so it is simply cleared when full.
     if (this.#scripts.size >= SCRIPTS_KNOWN_MAX) this.#scripts.clear();
     this.#scripts.set(sha, script);

@@ -29,6 +29,11 @@ export interface ScriptHost {
   log?(level: number, text: string): void;
   /** Called before the first command of a script that declared `#!lua flags=no-writes`. */
   forbidWrites?(): void;
+  /**
+   * True if the script is a whole operation, has a few short arguments, and each of its keys is absent or a small hash. A
+   * few commands on these keys stay far below every limit, so the exact number of steps has no effect.
+   */
+  isSmallHashCall?(): boolean;
   /** Optional fast paths that native scripts use instead of `call`. */
   readonly direct?: DirectCommands | undefined;
 }
