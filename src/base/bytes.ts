@@ -165,20 +165,22 @@ export class ByteWriter {
     this.varint(length);
     this.reserve(length);
     if (length > SHORT_TEXT && copyText !== null) return this.#longText(value, copyText);
+    // V8 has many kinds of strings. After more than four, it would look up `value.charCodeAt` for each character.
+    const { charCodeAt } = String.prototype;
     const view = this.#view;
     const start = this.#length;
     let seen = 0;
     let index = 0;
     for (; index + 3 < length; index += 4) {
-      const first = value.charCodeAt(index);
-      const second = value.charCodeAt(index + 1);
-      const third = value.charCodeAt(index + 2);
-      const fourth = value.charCodeAt(index + 3);
+      const first = charCodeAt.call(value, index);
+      const second = charCodeAt.call(value, index + 1);
+      const third = charCodeAt.call(value, index + 2);
+      const fourth = charCodeAt.call(value, index + 3);
       seen |= first | second | third | fourth;
       view.setInt32(start + index, first | (second << 8) | (third << 16) | (fourth << 24), true);
     }
     for (; index < length; index++) {
-      const code = value.charCodeAt(index);
+      const code = charCodeAt.call(value, index);
       seen |= code;
       view.setUint8(start + index, code);
     }
