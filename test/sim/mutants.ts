@@ -1836,8 +1836,8 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "a resumed WATCH forgets the earlier writes [S5]",
-    file: "server/streams/stream.ts",
-    find: "restoreVersions(session, restoring.state);",
+    file: "server/streams/stream-settings.ts",
+    find: "restoreVersions(session, state);",
     replace: "",
     flags: AGENTS,
     known: "mutant-3",

@@ -8,7 +8,6 @@ import type { CommandName } from "../../base/command-name.ts";
 import type { Millis, WallMillis } from "../../base/ids.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { isError } from "../../base/reply.ts";
-import { isSubscriber } from "../../commands/redis/pubsub.ts";
 import type { Command } from "../../commands/table.ts";
 import { lookup, moveKindOf } from "../../commands/table.ts";
 import type { MoveKind } from "../../commands/traits.ts";
@@ -19,21 +18,17 @@ import { encodeReply } from "../../resp/encoder.ts";
 import type { LockSession } from "../../router/lock-session.ts";
 import type { Connection } from "../connection.ts";
 import * as errors from "../error-replies.ts";
-import type { PubSub } from "../pubsub.ts";
 import type { Message } from "../subscriber.ts";
-import { Frame } from "../subscriber.ts";
 import type { ConnectionStream, StreamCommand } from "./connection-stream.ts";
 import { FrameStamps } from "./frame-stamps.ts";
-import { MessageCursor } from "./message-cursor.ts";
-import type { MessageLog } from "./message-log.ts";
+import type { MessageCursor } from "./message-cursor.ts";
 import type { DeadlineHost } from "./resend-deadline.ts";
 import { ResendDeadline } from "./resend-deadline.ts";
-import { StreamMessages } from "./stream-messages.ts";
 import type { OutboxLink } from "./stream-outbox.ts";
 import { StreamOutbox } from "./stream-outbox.ts";
+import type { SettingsHost } from "./stream-settings.ts";
+import { authCommand, invalidateAll, StreamSettings } from "./stream-settings.ts";
 import { StreamSocket } from "./stream-socket.ts";
-import type { StreamState } from "./stream-state.ts";
-import { decodeState, encodeState, LOCK_PUSHES, restoreVersions } from "./stream-state.ts";
 import { StreamTies } from "./stream-ties.ts";
 import type { WaitsHost } from "./stream-waits.ts";
 import { StreamWaits } from "./stream-waits.ts";
@@ -43,9 +38,7 @@ const REFUSING_MS = 1_000;
 
 const NOTHING = new Uint8Array(0);
 
-export interface StreamHost extends DeadlineHost, WaitsHost {
-  readonly pubsub: PubSub;
-  readonly messages: MessageLog;
+export interface StreamHost extends DeadlineHost, SettingsHost, WaitsHost {
   nowMs(): Millis;
   /** Runs a command as for any other connection. */
   run(args: readonly string[], connection: Connection): void;
@@ -75,8 +68,7 @@ export class Stream implements ConnectionStream {
   readonly #outbox: StreamOutbox;
   readonly #waits: StreamWaits;
   readonly #id: string;
-  readonly #agentLogin: Login | null;
-  #ownLogin: Login | null = null;
+  readonly #settings: StreamSettings;
   /** Set if the agent's login has failed on a new stream. It is then the reply to every command. */
   #loginError: ErrorReply | null = null;
   /** The offsets at which the stream was opened, see `OpenFrame`. */
@@ -96,14 +88,8 @@ export class Stream implements ConnectionStream {
   #unnamedThrough = 0;
   #isPinned = false;
   #isInTransaction: boolean;
-  #isStateResumable = true;
-  #hasPushesInState = false;
-  #unsentState: Uint8Array | null = null;
   #isResumableSent = true;
-  /** Set until the commands of the state have run. */
-  #restoring: { readonly state: StreamState; readonly cursor: MessageCursor } | null = null;
   readonly #deadline: ResendDeadline | null;
-  #messages: StreamMessages | null = null;
   #isDismissed = false;
   /** True if the blocked command gets no reply from this node. */
   #isWaitStopped = false;
@@ -121,7 +107,7 @@ export class Stream implements ConnectionStream {
     this.#waits = new StreamWaits(frame, host);
     this.#keptThrough = resentThrough;
     this.#id = frame.id;
-    this.#agentLogin = frame.login;
+    this.#settings = new StreamSettings(frame.login, host, this.#waits);
     this.#opened = { restart, answered, resentThrough };
     this.#stamps = new FrameStamps(restart);
     this.#restart = restart;
@@ -157,21 +143,16 @@ export class Stream implements ConnectionStream {
   start(connection: Connection, frame: OpenFrame): boolean {
     this.#connection = connection;
     connection.stream = this;
-    const [state, cursor] = [decodeState(frame.state), MessageCursor.decode(frame.cursor)];
-    if (state === null || cursor === null) return false;
+    const commands = this.#settings.startRestoring(frame);
+    if (commands === null) return false;
     connection.session.onLogin = (user, password) => {
-      if (!this.current.isReplayed || this.#restoring?.state.commands[0]?.[0] === "AUTH")
-        this.#ownLogin = { user, password };
+      if (!this.current.isReplayed || this.#settings.restoresOwnLogin)
+        this.#settings.ownLogin = { user, password };
       this.#carrier.loggedIn(connection);
     };
-    const needsLogin = this.#agentLogin !== null && state.commands[0]?.[0] !== "AUTH";
-    const commands = needsLogin
-      ? [authCommand(this.#agentLogin), ...state.commands]
-      : state.commands;
     const input = Buffer.concat(commands.map((args) => encodeReply(args, 2)));
     this.#base = frame.restart - input.length;
     if (commands.length === 0) return true;
-    this.#restoring = { state, cursor };
     // The client has not sent these commands, so they do not count against its RATE.
     connection.session.rated = "none";
     this.socket.emit("data", input, false);
@@ -194,18 +175,18 @@ export class Stream implements ConnectionStream {
 
   /** A library reports a failed login only if its whole handshake is answered. Otherwise it reconnects silently. */
   #replayFailed(error: ErrorReply, connection: Connection): void {
-    const login = this.#agentLogin;
+    const login = this.#settings.agentLogin;
     if (
       login === null ||
       this.#opened.resentThrough > 0 ||
-      this.#restoring?.state.commands.length !== 0
+      this.#settings.restoring?.state.commands.length !== 0
     )
       return this.refuse(error);
     const { scheduler } = this.#host;
     this.#loginError = error;
-    this.#restoring = null;
+    this.#settings.restoring = null;
     // Another node might accept the login, and run the rest of a refused handshake or transaction.
-    this.#isStateResumable = false;
+    this.#settings.isResumable = false;
     this.#carrier.loginRefused(login, error);
     scheduler.defer(() => connection.release());
     scheduler.after(REFUSING_MS, () => connection.kill());
@@ -252,7 +233,10 @@ export class Stream implements ConnectionStream {
     const connection = present(this.#connection, "only a started stream has input");
     const { session } = connection;
     const offset = this.#base + session.inputBytes - connection.input.unparsedBytes;
-    if (this.#waits.barrier !== null || (this.#restoring !== null && offset > this.#opened.restart))
+    if (
+      this.#waits.barrier !== null ||
+      (this.#settings.restoring !== null && offset > this.#opened.restart)
+    )
       return connection.holdBack(() => this.dispatch(args));
     if (this.#loginError !== null) {
       this.current = { ...this.current, offset, isReplayed: false, command: null, kind: "plain" };
@@ -329,7 +313,7 @@ export class Stream implements ConnectionStream {
     if (connection === null) return;
     if (isReplayed) {
       if (isError(reply)) this.#replayFailed(reply, connection);
-      else if (this.#restoring !== null && offset === this.#opened.restart)
+      else if (this.#settings.restoring !== null && offset === this.#opened.restart)
         this.#finishRestoring(connection);
       return;
     }
@@ -351,7 +335,7 @@ export class Stream implements ConnectionStream {
     if (this.#isWaitStopped) this.#dropWaitInTurn();
     if (!this.#isInTransaction) this.#restart = offset;
     // Queued again, the command might be accepted, and EXEC would then run although the client has seen it fail.
-    else if (isError(reply)) this.#isStateResumable = false;
+    else if (isError(reply)) this.#settings.isResumable = false;
     // A receipt does not say which keys its script or transaction has read, so this node may not track them.
     if (answered.name?.isResent === true && hasTrait(command?.spec ?? {}, "may-write"))
       invalidateAll(connection);
@@ -362,8 +346,7 @@ export class Stream implements ConnectionStream {
       this.#keptThrough = Math.max(this.#keptThrough, this.#answered);
       this.#waits.failed(this.#answered);
     }
-    if (kind !== "blocking" && this.#waits.hasPushes && !this.#hasPushesInState)
-      this.#settingChanged(connection, null);
+    if (kind !== "blocking" && this.#settings.hasNewPushes) this.#settingChanged(connection, null);
   }
 
   waitSession(): LockSession | null {
@@ -398,11 +381,8 @@ export class Stream implements ConnectionStream {
     });
   }
 
-  accepts({ origin }: Message): boolean {
-    return (
-      origin === undefined ||
-      (this.#restoring === null && this.#messages?.accepts(origin) !== false)
-    );
+  accepts(message: Message): boolean {
+    return this.#settings.accepts(message);
   }
 
   dismissed(): void {
@@ -414,14 +394,14 @@ export class Stream implements ConnectionStream {
 
   /** Refreshes the cursor of a subscriber. Do not call it while an entry is being applied. */
   catchUp(published: MessageCursor): void {
-    const messages = this.#messages;
+    const { messages } = this.#settings;
     if (messages === null || this.#connection?.lifecycle.isEnding !== false) return;
     if (messages.catchUp(published) || !this.#isResumableSent) this.#carrier.wantsFlush(this);
   }
 
   /** Closes a subscriber that needs messages which this node has missed, with a reason for the agent's log. */
   missed(cursor: MessageCursor): void {
-    if (this.#messages?.includes(cursor) !== false) return;
+    if (this.#settings.messages?.includes(cursor) !== false) return;
     this.#connection?.flush();
     this.#close("refused", errors.MESSAGES_MISSED.text);
     this.#connection?.kill();
@@ -435,15 +415,15 @@ export class Stream implements ConnectionStream {
   #send(bytes: Uint8Array): void {
     if (this.#isClosed) return;
     const connection = this.#connection;
-    const messages = this.#messages;
+    const { messages } = this.#settings;
     const isOver = connection === null || (connection.lifecycle.isEnding && !this.#isDismissed);
     const isResumable =
       !isOver &&
-      this.#isStateResumable &&
+      this.#settings.isResumable &&
       this.#answered >= this.#unnamedThrough &&
       messages?.isCursorExact !== false;
     const isListening =
-      this.#restoring !== null ||
+      this.#settings.restoring !== null ||
       messages !== null ||
       this.#waits.hasPushes ||
       (connection?.session.tracking ?? null) !== null;
@@ -454,14 +434,13 @@ export class Stream implements ConnectionStream {
       restart: this.#restart,
       isResumable,
       isListening,
-      state: this.#unsentState,
+      state: this.#settings.takeState(),
       cursor: messages?.takeCursor() ?? null,
       bytes,
     };
     this.#outbox.send(
       this.#answered === this.#waits.barrier ? { ...frame, endsWait: true } : frame,
     );
-    this.#unsentState = null;
     this.#isResumableSent = isResumable;
   }
 
@@ -480,21 +459,11 @@ export class Stream implements ConnectionStream {
   #finishRestoring(connection: Connection): void {
     // The reply may have come from an entry whose messages are still being published.
     this.#host.scheduler.defer(() => {
-      const restoring = this.#restoring;
-      if (restoring === null || connection.lifecycle.isClosed || connection.lifecycle.isEnding)
-        return;
-      const { session } = connection;
-      this.#restoring = null;
+      const { lifecycle, session } = connection;
+      if (this.#settings.restoring === null || lifecycle.isClosed || lifecycle.isEnding) return;
       session.rated = "each";
-      restoreVersions(session, restoring.state);
-      if (restoring.state.versions.includes(LOCK_PUSHES)) this.#waits.updatePushes(connection);
-      if (isSubscriber(session))
-        this.#messages = new StreamMessages(connection, this.#host, restoring.cursor);
-      if (this.#messages?.replay() === false) return this.refuse(errors.MESSAGES_MISSED);
-      // The previous node may have answered a CLIENT CACHING. To track one command too many is harmless.
-      if (session.tracking?.optIn === true) session.tracking.caching = true;
-      invalidateAll(connection);
-      connection.release();
+      if (this.#settings.finishRestoring(connection)) connection.release();
+      else this.refuse(errors.MESSAGES_MISSED);
     });
   }
 
@@ -505,30 +474,17 @@ export class Stream implements ConnectionStream {
     this.#isInTransaction = session.transaction !== null;
     if (this.#isInTransaction) return;
     if (command?.spec.name === "reset") this.#resetLogin(connection);
-    const { pubsub, messages, scheduler } = this.#host;
-    const subscriptions = pubsub.subscriptionsOf(connection);
-    const featureLevel = this.#host.featureLevel();
-    if (this.#waits.hasPushes) this.#waits.updatePushes(connection);
-    this.#hasPushesInState = this.#waits.hasPushes;
-    this.#unsentState = encodeState({
-      hasLockPushes: this.#hasPushesInState,
-      session,
-      featureLevel,
-      login: this.#ownLogin,
-      subscriptions,
-    });
-    this.#isStateResumable = this.#unsentState !== null;
-    if (subscriptions === undefined) this.#messages = null;
-    else if (this.#messages === null)
-      this.#messages = new StreamMessages(connection, this.#host, messages.published());
+    const wasSubscriber = this.#settings.messages !== null;
+    this.#settings.record(connection);
     // A replay must not include the messages that a new channel had before its subscription.
-    else scheduler.defer(() => this.catchUp(messages.published()));
+    if (wasSubscriber && this.#settings.messages !== null)
+      this.#host.scheduler.defer(() => this.catchUp(this.#host.messages.published()));
   }
 
   /** RESET returns to the agent's login. As the default user, the client would take its locks in the wrong database. */
   #resetLogin(connection: Connection): void {
-    const login = this.#agentLogin;
-    this.#ownLogin = null;
+    const login = this.#settings.agentLogin;
+    this.#settings.ownLogin = null;
     if (login === null) return;
     connection.holdBack(() => {
       this.current = { ...this.current, name: null, isReplayed: true };
@@ -540,13 +496,4 @@ export class Stream implements ConnectionStream {
 
 function isWait(kind: MoveKind): boolean {
   return kind === "blocking" || kind === "acquiring" || kind === "queueing";
-}
-
-function invalidateAll(connection: Connection): void {
-  const { tracking, protocol } = connection.session;
-  if (tracking !== null && protocol === 3) connection.push(new Frame(["invalidate", null]));
-}
-
-function authCommand({ user, password }: Login): readonly string[] {
-  return ["AUTH", user, password];
 }
