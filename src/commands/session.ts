@@ -1,5 +1,6 @@
 /** The state of a client connection that commands can read and change. The `server` layer owns the connection. */
 import type { NameMap } from "../base/name-map.ts";
+import type { ErrorReply } from "../base/reply.ts";
 import type { WatchedKey } from "../machine/operation.ts";
 import type { CommandMetadata } from "./metadata.ts";
 
@@ -68,6 +69,8 @@ export interface Transaction {
   bytes: number;
   /** True if a command was rejected instead of queued, so that EXEC must fail with EXECABORT. */
   isAborted: boolean;
+  /** Set if another node may have run EXEC. It is then the reply to each queued command that has no receipt. */
+  repeatError?: ErrorReply;
 }
 
 /** The keys that a connection has passed to WATCH. */

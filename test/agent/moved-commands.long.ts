@@ -85,6 +85,61 @@ suite("commands on a moved stream", (test) => {
     assert.is(tiesOf(link).length, 2);
   });
 
+  test("[S8] only one node runs the administrative commands of a transaction", () => {
+    const node = new TestNode();
+    const commands = ["MULTI", "INCR k", "CONFIG SET timeout 77", "EXEC"];
+    const moved = resend(node, commands, { tiedThrough: 100 });
+    const link = resend(node, commands);
+    assert.match(moved.text, /\*2\r\n:1\r\n-UNKNOWN.*\r\n$/);
+    assert.not.match(node.run("CONFIG GET timeout").text, "77");
+
+    link.send(...tiesOf(link));
+    assert.match(link.text, /\*2\r\n:2\r\n\+OK\r\n$/);
+    assert.equal(tiesOf(resend(node, ["MULTI", "PUBLISH c m", "FLUSHDB", "INFO", "EXEC"])), []);
+  });
+
+  test("[S10] the commands behind a login or SELECT start once the agent has its reply, even an error", () => {
+    const node = new TestNode();
+    const commands = ["AUTH ann wrong", "HELLO 4", "SELECT 99", "AUTH default any", "SELECT 0"];
+    for (const [index, command] of commands.entries()) {
+      const link = resend(node, [command, "INCR k"]);
+      assert.equal([link.outputs.at(-1)?.endsWait, link.isStreamClosed], [true, false], command);
+      assert.is(node.run("INCRBY k 0").text, `:${index}\r\n`, command);
+
+      link.send({ kind: "end", handle: 1 });
+      link.confirm();
+      assert.match(link.text, `\n:${index + 1}\r\n`, command);
+    }
+  });
+
+  test("[S1] a rejected login closes the connection if a node of an older release has had the commands behind it", () => {
+    const link = resend(new TestNode(), ["AUTH ann wrong", "INCR k"], { tiedThrough: 100 });
+
+    assert.match(link.text, /^-WRONGPASS.*\r\n$/);
+    assert.ok(link.isStreamClosed);
+  });
+
+  test("[S1] the resent commands behind a rejected MULTI return UNKNOWN, and the connection continues", () => {
+    const rejected = ["MULTI now", "SELECT 0", "INCR k", "EXEC"];
+    const link = resend(new TestNode(), [...rejected, "MULTI", "INCR k"]);
+    link.send(link.data("INCR k", "EXEC", "INCR k"));
+
+    assert.is(
+      link.text.replace(/( .*)?\r\n/g, " "),
+      "-ERR +OK -UNKNOWN -UNKNOWN +OK -UNKNOWN +QUEUED -EXECABORT :1 ",
+    );
+    assert.ok(link.outputs.at(-1)?.isResumable);
+  });
+
+  test("[S1] new commands behind a rejected MULTI wait, because the next node could queue them", () => {
+    const link = resend(new TestNode(), [""]);
+    link.send(link.data("MULTI now", "INCR k"));
+    assert.match(link.text, /^-ERR.*\r\n$/);
+
+    link.confirm();
+    assert.match(link.text, /\n:1\r\n$/);
+  });
+
   test("a tied command runs although the application has closed its side", () => {
     const link = resend(new TestNode(), ["FLUSHDB"]);
     link.send({ kind: "end", handle: 1 }, ...tiesOf(link));

@@ -146,7 +146,7 @@ suite("waits on a moved stream", (test) => {
         const link = isOwn ? own : new TestLink(node);
         if (!isOwn) link.send(REVISION, { ...OPEN, id: "x".repeat(16), history: historyOf(0) });
         link.send(link.data(...commands));
-        link.send(...link.frames.filter((frame) => frame.kind === "tie"));
+        link.confirm();
 
         assert.not.match(link.text, /^-/m, commands[0]);
         assert.match(node.run("LOCK.INFO k").text, isOwn ? "shared" : "exclusive", commands[0]);
@@ -182,6 +182,7 @@ suite("waits on a moved stream", (test) => {
   test("a RESP3 connection learns of a lost lock after a move", () => {
     const node = new TestNode();
     const [first, second] = [copiesOf(node, "HELLO 3", ACQUIRE)(), new TestLink(node)];
+    first.confirm();
     first.send(LEAVE);
     second.send(REVISION, { ...first.resumed(), history: historyOf(1) });
     node.run("LOCK.BREAK k");

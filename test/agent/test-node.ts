@@ -142,6 +142,13 @@ export class TestLink {
     return { kind: "data", handle: 1, stamp, answered: 0, bytes };
   }
 
+  /** Lets the commands behind a barrier or a tie start, as an agent would. */
+  confirm(): void {
+    const restamp = { kind: "restamp", handle: 1, stamp: this.data().stamp } as const;
+    if (this.outputs.at(-1)?.endsWait === true) this.send(restamp);
+    this.send(...this.frames.filter((frame) => frame.kind === "tie"));
+  }
+
   send(...frames: readonly AgentFrame[]): void {
     const writer = new ByteWriter();
     for (const frame of frames) writeFrame(writer, frame);

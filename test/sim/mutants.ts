@@ -1919,6 +1919,20 @@ export const MUTANTS: readonly Mutant[] = [
     flags: DELAYS,
   },
   {
+    title: "a transaction with an administrative command is not tied [S8]",
+    file: "server/streams/stream-ties.ts",
+    find: "return this.whenTied(connection, offset, start);",
+    replace: "return start();",
+    flags: DELAYS,
+  },
+  {
+    title: "the commands behind a login start before its reply is delivered [S10]",
+    file: "server/streams/stream.ts",
+    find: "this.#raiseBarrier(this.current);",
+    replace: ";",
+    flags: DELAYS,
+  },
+  {
     title: "a false alarm moves a tied stream [S6]",
     file: "agent/stream.ts",
     find: "this.#answered >= this.#tiedThrough && ",

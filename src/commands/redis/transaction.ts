@@ -102,6 +102,8 @@ function planExec(session: Session, server: ServerPort, commands: Commands): Pla
   const parts = transaction.commands.map((args): Part => {
     const spec = commands.called(args);
     if (!runsInMachine(spec)) {
+      const { repeatError } = transaction;
+      if (repeatError !== undefined && lacksReceipt(spec, args)) return { reply: repeatError };
       previewLogin(args, draft, server);
       return { after: args };
     }
@@ -157,6 +159,13 @@ function replyOf(
 /** True if the command runs in the state machine: a data command, a command that scripts may call, or a script. */
 function runsInMachine(spec: CommandSpec | null): boolean {
   return spec?.plan === undefined || spec.script !== undefined || spec.group === "scripting";
+}
+
+/** True if a queued command has an effect that the receipt of its transaction does not cover, such as CONFIG SET. */
+export function lacksReceipt(spec: CommandSpec | null, args: readonly string[]): boolean {
+  if (runsInMachine(spec)) return false;
+  const kind = typeof spec?.onMove === "function" ? spec.onMove(args) : spec?.onMove;
+  return kind === "tied" || kind === "unrepeatable";
 }
 
 function partOf(plan: Plan, db: number, server: ServerPort): Part {
@@ -289,7 +298,7 @@ export function transactionSpecs(commands: Commands): readonly CommandSpec[] {
       arity: 1,
       onMove: "setting",
       allowed: ["tenant"],
-      traits: ["immediate", "redirects"],
+      traits: ["immediate"],
       flags: always,
       summary: "Starts a transaction, queuing commands until EXEC",
       since: "1.2.0",

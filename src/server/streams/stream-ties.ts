@@ -10,7 +10,10 @@
 import type { OpenFrame, TieFrame } from "../../agent/frames.ts";
 import type { Millis } from "../../base/ids.ts";
 import { AGENT_PATIENCE_MS } from "../../base/limits.ts";
+import { lacksReceipt } from "../../commands/redis/transaction.ts";
+import { lookup } from "../../commands/table.ts";
 import type { Connection } from "../connection.ts";
+import { NOT_RESENT } from "../error-replies.ts";
 
 /** After a longer pause, the agent may have closed the link since it agreed, so the node asks again. */
 const TIE_VALID_MS: Millis = AGENT_PATIENCE_MS - 1_000;
@@ -39,6 +42,21 @@ export class StreamTies {
   /** True if another node may have started the command that ends at `offset` without a name. */
   mayHaveStarted(offset: number): boolean {
     return offset <= this.#startedThrough;
+  }
+
+  /** True if the agent, and each earlier node that has received the command at `offset`, knows ties and [S10]. */
+  isSupportedAt(offset: number): boolean {
+    return this.#isSupported && !this.mayHaveStarted(offset);
+  }
+
+  /** Starts an EXEC. It keeps its name, so a node failure leaves only its commands without a receipt in doubt. */
+  startExec(connection: Connection, offset: number, start: () => void): void {
+    const { transaction } = connection.session;
+    if (!transaction?.commands.some((args) => lacksReceipt(lookup(args)?.spec ?? null, args)))
+      return start();
+    if (!this.mayHaveStarted(offset)) return this.whenTied(connection, offset, start);
+    transaction.repeatError = NOT_RESENT;
+    start();
   }
 
   /** Delays the connection's current command, and all later ones. The earlier ones can move until they are answered. */

@@ -2,7 +2,8 @@
  * The named waits of one stream on this node: its lock requests, blocking pops and LOCK.WATCH.
  *
  * [S10] No node starts a command behind a wait before the agent has the wait's reply. The agent then knows that those
- * commands have not run anywhere, and gives them a new stamp. Their old one could be below the horizon by then.
+ * commands have not run anywhere, and gives them a new stamp. Their old one could be below the horizon by then. The
+ * same barrier follows a login or SELECT, which one node may accept and another reject.
  */
 import type { OpenFrame } from "../../agent/frames.ts";
 import type { CommandName } from "../../base/command-name.ts";
@@ -20,7 +21,7 @@ export interface WaitsHost {
 }
 
 export class StreamWaits {
-  /** The end of a wait whose reply the agent is not known to have, or null. No later command may start. */
+  /** The end of such a command whose reply the agent is not known to have, or null. No later command may start. */
   barrier: number | null = null;
   #current: { readonly user: string; readonly session: LockSession } | null = null;
   #unsubscribe: (() => void) | null = null;

@@ -8,6 +8,7 @@ import type { CommandName } from "../../base/command-name.ts";
 import type { Millis, WallMillis } from "../../base/ids.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { isError } from "../../base/reply.ts";
+import { refuse } from "../../commands/redis/transaction.ts";
 import type { Command } from "../../commands/table.ts";
 import { lookup, moveKindOf } from "../../commands/table.ts";
 import type { MoveKind } from "../../commands/traits.ts";
@@ -86,6 +87,8 @@ export class Stream implements ConnectionStream {
   #restart: number;
   /** The commands up to here get no name, and the stream cannot be resumed until they are answered. */
   #unnamedThrough = 0;
+  /** The commands up to here follow a rejected MULTI, and may have run as a transaction on another node. */
+  #doubtedThrough = 0;
   #isPinned = false;
   #isInTransaction: boolean;
   #isResumableSent = true;
@@ -208,7 +211,7 @@ export class Stream implements ConnectionStream {
       this.#connection?.cutOff();
       return true;
     }
-    if (this.#delivered === this.#waits.barrier) this.#passWait();
+    if (this.#delivered === this.#waits.barrier) this.#passBarrier();
     return this.socket.receive(bytes);
   }
 
@@ -217,12 +220,12 @@ export class Stream implements ConnectionStream {
     if (this.#answered !== this.#waits.barrier) return false;
     this.#delivered = this.#answered;
     this.#stamps.replaceAll(stamp);
-    this.#passWait();
+    this.#passBarrier();
     return true;
   }
 
-  /** [S10] Starts the commands behind a wait, as new ones. */
-  #passWait(): void {
+  /** [S10] Starts the commands behind the barrier, as new ones. */
+  #passBarrier(): void {
     const resentThrough = Math.min(this.#opened.resentThrough, this.#answered);
     this.#opened = { ...this.#opened, resentThrough };
     this.#waits.barrier = null;
@@ -271,11 +274,43 @@ export class Stream implements ConnectionStream {
     this.#previous = this.current.offset;
     this.current = { stream: this, name, offset, isReplayed, command, kind };
     if (isResent && isNamed) this.#deadline?.start(connection, stamp);
-    if (kind === "plain" || isNamedWait) this.#host.run(args, connection);
-    else if (kind === "setting") connection.inTurn(() => this.#host.run(args, connection));
+    if (offset <= this.#doubtedThrough && (kind !== "setting" || command?.mayWrite === true)) {
+      connection.inTurn(() => {
+        refuse(session, command?.spec.name ?? "", errors.NOT_RESENT);
+        connection.reply(errors.NOT_RESENT, args);
+      });
+    } else if (kind === "plain" || isNamedWait) this.#host.run(args, connection);
+    else if (kind === "setting") connection.inTurn(() => this.#runSetting(args, connection));
     else if (kind !== "unrepeatable") this.#runTied(args, connection);
     else if (isResent) connection.reply(errors.NOT_RESENT, args);
     else this.#host.run(args, connection);
+  }
+
+  #runSetting(args: readonly string[], connection: Connection): void {
+    const { command, offset } = this.current;
+    const start = (): void => this.#host.run(args, connection);
+    if (hasTrait(command?.spec ?? {}, "redirects")) this.#raiseBarrier(this.current);
+    if (command?.spec.name === "exec") this.ties.startExec(connection, offset, start);
+    else start();
+  }
+
+  /** [S10] Holds back the later commands until the agent has this one's reply. They must not have run anywhere. */
+  #raiseBarrier({ name, offset }: StreamCommand): void {
+    if (name !== null && this.ties.isSupportedAt(offset)) this.#waits.barrier = offset;
+  }
+
+  /** [S1] Another node may accept the command, and run the later ones in another database or under other names. */
+  #settingRejected(connection: Connection, rejected: StreamCommand): void {
+    const { command, offset } = rejected;
+    const { resentThrough } = this.#opened;
+    const isFollowed = offset < resentThrough && offset !== this.#waits.barrier;
+    const mayRunAgain = isFollowed && offset > this.#doubtedThrough;
+    if (mayRunAgain && hasTrait(command?.spec ?? {}, "redirects")) connection.end();
+    if (command?.spec.name !== "multi" || this.#isInTransaction) return;
+    // A barrier behind every MULTI would cost each transaction a round trip.
+    if (!isFollowed) return this.#raiseBarrier(rejected);
+    this.#doubtedThrough = resentThrough;
+    this.#unnamedThrough = Math.max(this.#unnamedThrough, resentThrough);
   }
 
   /** Runs the current command, which only one node may ever start [S8]. */
@@ -319,15 +354,7 @@ export class Stream implements ConnectionStream {
     }
     this.#answered = offset;
     this.#deadline?.stop();
-    // If the first copy has succeeded, the resent commands behind it would now run again, somewhere else [S1].
-    const isFollowed = offset < this.#opened.resentThrough;
-    if (
-      isFollowed &&
-      kind === "setting" &&
-      isError(reply) &&
-      hasTrait(command?.spec ?? {}, "redirects")
-    )
-      connection.end();
+    if (kind === "setting" && isError(reply)) this.#settingRejected(connection, answered);
     if (kind === "setting") this.#settingChanged(connection, isError(reply) ? null : command);
     else if (answered.name?.attempt !== undefined) this.#waitAnswered(connection, kind, reply);
     // The commands behind a long wait have stamps that are too old for receipts.

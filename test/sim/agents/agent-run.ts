@@ -26,6 +26,7 @@ import { NONE, Trace } from "../trace.ts";
 import { ANNOUNCED, clientAddressOf, nodeAt } from "./addresses.ts";
 import type { AppWorld } from "./application.ts";
 import { Application } from "./application.ts";
+import { COMMAND_TEAMS, NX_WAIT } from "./command-workloads.ts";
 import type { Command, Result } from "./connection.ts";
 import { AppConnection } from "./connection.ts";
 import { isFailure, Ledger } from "./ledger.ts";
@@ -134,6 +135,10 @@ export class AgentRun implements AppWorld {
     return this.#cluster.nodes.every(
       ({ core }) => (core?.group(0).summary.level ?? 0) >= FEATURES.namedWaits,
     );
+  }
+
+  get nodeSettings(): AppWorld["nodeSettings"] {
+    return Array.from(this.#frontEnds.values(), ({ settings }) => settings);
   }
 
   describe(): readonly string[] {
@@ -396,7 +401,7 @@ export class AgentRun implements AppWorld {
     const connection = new AppConnection(owner, agent, process, this.#random);
     const rules = ["on", `>${TENANT.password}`, "~*", "&*", "+@all", `tenant=${TENANT.user}`];
     for (const args of [
-      ["TENANT", "SET", TENANT.user],
+      ["TENANT", "SET", TENANT.user, ...(this.#theme === "delays" ? NX_WAIT : [])],
       ["ACL", "SETUSER", TENANT.user, ...rules],
     ]) {
       let results: readonly Result[] = [undefined];
@@ -416,7 +421,11 @@ export class AgentRun implements AppWorld {
       .map((team) => ({ team, database: null }));
     const hasUnnamed =
       this.#theme === "delays" || (this.#theme === "chaos" && random.split("unnamed").chance(1, 3));
-    for (const { team, database: own } of [...teams, ...(hasUnnamed ? UNNAMED_TEAMS : [])]) {
+    const others = [
+      ...(hasUnnamed ? UNNAMED_TEAMS : []),
+      ...(this.#theme === "delays" ? COMMAND_TEAMS : []),
+    ];
+    for (const { team, database: own } of [...teams, ...others]) {
       const database = own ?? random.pick(["0", "0", "3", "tenant", "tenant"]);
       // In a split, the first agent stays with the old cluster, and the others follow the tenant.
       const hosts = this.#hosts.filter(({ login }, index) =>

@@ -1,6 +1,7 @@
 /** Runs one simulated application: it connects to its agent, repeats a workload, and reconnects if it must. */
 import type { Agent } from "../../../src/agent/agent.ts";
 import type { Prng } from "../../../src/base/prng.ts";
+import type { Settings } from "../../../src/config/settings.ts";
 import { READ_LOST } from "../../../src/group/error-replies.ts";
 import { MOVED, OVERTAKEN } from "../../../src/machine/error-replies.ts";
 import { isErrorReply } from "../../../src/resp/reply-parser.ts";
@@ -42,6 +43,7 @@ export interface AppWorld {
   readonly keepsMessageOrder: boolean;
   /** False while a node of an older release keeps waits from moving. */
   readonly hasNamedWaits: boolean;
+  readonly nodeSettings: readonly Settings[];
   readonly phase: "work" | "finish" | "audit" | "stop";
   /** An application has noticed a fault. */
   disturbed(what: string): void;

@@ -29,6 +29,8 @@ interface Batch {
 /** The socket buffers between the application and its agent, in each direction. */
 const BUFFER_BYTES = 16 * 1024;
 
+const MONITOR_LINE = /^\+\d+\.\d+ \[/;
+
 export class AppConnection {
   isClosed = false;
   isUsed = false;
@@ -106,8 +108,8 @@ export class AppConnection {
       const parsed = parseReply(text, start);
       if (parsed === null || parsed === "malformed")
         this.#violated(`a broken reply: ${text.slice(start, start + 80)}`);
+      if (!MONITOR_LINE.test(text.slice(start, parsed.end))) this.#received(parsed.reply);
       start = parsed.end;
-      this.#received(parsed.reply);
     }
     if (!this.#isFull) return;
     this.#isFull = false;

@@ -42,7 +42,7 @@ export class FrontEnd implements NodeFrontEnd {
   onServe: (core: NodeCore) => void = ignore;
   readonly #node: SimNode;
   readonly #scheduler: Scheduler;
-  readonly #settings: Settings;
+  readonly settings: Settings;
   /** The time that the node has spent working. Simulated code takes none, so a scene adds to it. */
   busyMs = 0;
   readonly #server: Server;
@@ -58,9 +58,9 @@ export class FrontEnd implements NodeFrontEnd {
     this.process = present(node.process, "the node is starting");
     this.#node = node;
     this.#scheduler = this.process.scheduler(clock);
-    this.#settings = new Settings(loaded.configuration);
+    this.settings = new Settings(loaded.configuration);
     const server = new Server({
-      ...{ clock, scheduler: this.#scheduler, settings: this.#settings },
+      ...{ clock, scheduler: this.#scheduler, settings: this.settings },
       ...{ warn: ignore, tickMs: tickMsOf(swarm), busyMs: () => this.busyMs },
     });
     this.#server = server;
@@ -107,7 +107,7 @@ export class FrontEnd implements NodeFrontEnd {
   }
 
   serve(core: NodeCore, locks: LockPlans): void {
-    const [server, settings] = [this.#server, this.#settings];
+    const [server, settings] = [this.#server, this.settings];
     this.onServe(core);
     server.tracking.connect(core.events);
     new LockChannels(server.pubsub, core.events);
