@@ -182,6 +182,12 @@ export class Link<Stream extends LinkedStream> {
     this.#pipe.destroy();
   }
 
+  /** Like {@link close}, but returns the connection instead of closing it. Its input is ignored. */
+  park(): Pipe {
+    this.#isClosed = true;
+    return this.#pipe;
+  }
+
   fail(problem: string | null): void {
     if (this.#isClosed) return;
     this.#isClosed = true;

@@ -125,6 +125,7 @@ export class Links<Stream extends LinkedStream> {
         nowMs,
       );
     }
+    if (targets.some(({ hasParked }) => hasParked)) return false;
     return (
       hasNode ||
       targets.every(({ link, isOlderRelease }) => isOlderRelease || link?.isAnswered === true)
@@ -192,11 +193,12 @@ export class Links<Stream extends LinkedStream> {
       } else if (proven >= LINKS_WANTED && !this.#isNeeded(target)) target.closeLink();
       else if (isWanted && target.isDuplicate && !this.#isInUse(target)) {
         if (nowMs >= target.replaceAtMs || link.silentMs(nowMs) >= DOUBT_MS) {
-          target.closeLink();
-          target.duplicates += 1;
+          target.dropDuplicate(!this.#addresses.learnt.includes(target.address));
           this.#dial(target);
         }
       }
+      // Parked connections matter only until the load balancer has placed the next one.
+      if (target.link?.status !== null) target.closeParked();
       if (target.isDuplicate) continue;
       // An address that has just failed will probably fail again.
       const isDialling =
@@ -242,7 +244,7 @@ export class Links<Stream extends LinkedStream> {
       nodesCame: () => this.#learn(),
       closed: (problem) => {
         const wasLeaving = link.status?.state === "leaving";
-        target.link = null;
+        target.closeLink();
         target.failures += 1;
         target.failedAtMs = this.#ports.clock.monotonicMs();
         target.jitter = 0.5 + this.#ports.random();

@@ -3,13 +3,18 @@ import { backOff } from "../base/backoff.ts";
 import type { Millis } from "../base/ids.ts";
 import type { AddressList } from "./address-list.ts";
 import type { Link, LinkedStream } from "./link.ts";
+import type { Pipe } from "./ports.ts";
 
 /** The delay before an address is dialled again. It doubles with each attempt, up to one of these factors. */
 const REDIAL_MS: Millis = 100;
 const REDIAL_FACTOR_MAX = { withoutNode: 2, usual: 16, olderRelease: 64, duplicate: 512 };
 
-/** A load balancer may pick the same node a few times by chance, so the delay grows only after these attempts. */
-const QUICK_DUPLICATES = 3;
+/**
+ * The attempts to reach another node through one address. A load balancer may pick the same node a few times by chance.
+ * If it goes on, it may be choosing the node with the fewest connections, so the next attempts stay open (are *parked*)
+ * until one succeeds. The remaining attempts become ever rarer. The cycle restarts after about half an hour.
+ */
+const DUPLICATES = { byChance: 3, parked: 16, perCycle: 64 };
 
 /** The sources of addresses, in the order of preference. An unlisted address is used until a listed one works. */
 export const TIERS = { learnt: 0, configured: 1, unlisted: 2 };
@@ -41,6 +46,7 @@ export class Target<Stream extends LinkedStream = LinkedStream> {
   problem: string | null = null;
   /** True if the node last replied that it has no links. */
   isOlderRelease = false;
+  readonly #parked: Pipe[] = [];
 
   constructor(address: string, rank: number) {
     this.address = address;
@@ -49,7 +55,8 @@ export class Target<Stream extends LinkedStream = LinkedStream> {
 
   /** When a duplicate link should make way for another attempt. */
   get replaceAtMs(): Millis {
-    const attempts = Math.max(0, this.duplicates - QUICK_DUPLICATES);
+    if (this.hasParked) return this.dialledAtMs;
+    const attempts = Math.max(0, this.duplicates - DUPLICATES.byChance - DUPLICATES.parked);
     return (
       this.dialledAtMs +
       (0.5 + this.rank) * backOff(REDIAL_MS, attempts, REDIAL_FACTOR_MAX.duplicate)
@@ -65,7 +72,29 @@ export class Target<Stream extends LinkedStream = LinkedStream> {
     return this.failedAtMs + this.jitter * backOff(REDIAL_MS, this.failures - 1, factorMax);
   }
 
+  get hasParked(): boolean {
+    return this.#parked.length > 0;
+  }
+
+  /** Gives up a duplicate link. The caller must dial again. */
+  dropDuplicate(mayBeBalancer: boolean): void {
+    const { byChance, parked, perCycle } = DUPLICATES;
+    const isDue = this.duplicates === byChance || (this.hasParked && this.#parked.length < parked);
+    if (isDue && mayBeBalancer && this.link !== null) {
+      this.#parked.push(this.link.park());
+      this.link = null;
+    } else this.closeLink();
+    // Parking counts in full even if it ends early, so that a node at `maxclients` is not filled again.
+    this.duplicates += this.duplicates === byChance ? parked + 1 : this.hasParked ? 0 : 1;
+    this.duplicates %= perCycle;
+  }
+
+  closeParked(): void {
+    for (const pipe of this.#parked.splice(0)) pipe.destroy();
+  }
+
   closeLink(): void {
+    this.closeParked();
     this.link?.close();
     this.link = null;
   }

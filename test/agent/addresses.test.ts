@@ -58,6 +58,23 @@ suite("agent: one address", (test) => {
     }
   });
 
+  test("the agent outweighs a lead of 16 at a balancer by least connections, and keeps only two links", () => {
+    for (const lead of [2, 9, 16, 1_000]) {
+      const cluster = new FakeCluster(2);
+      const [idle, busy] = [cluster.node("node0"), cluster.node("node1")];
+      let most = 0;
+      cluster.balance = () => {
+        most = Math.max(most, idle.connections + 1);
+        return idle.connections <= busy.connections + lead ? idle : busy;
+      };
+      new VirtualAgent(cluster, "agent", { addresses: [BALANCER] }).connect("a");
+      cluster.pass(2_000);
+
+      assert.equal([idle.connections, busy.connections], lead <= 16 ? [1, 1] : [2, 0]);
+      assert.is(most, 2 + Math.min(lead, 16));
+    }
+  });
+
   test("an address with only one node is dialled ever more rarely, and no stream moves", () => {
     const cluster = new FakeCluster(1);
     let dials = 0;

@@ -65,6 +65,10 @@ export class FakeNode {
     this.process = new SimProcess(events, { turnUs: 0 }, ignore);
   }
 
+  get connections(): number {
+    return this.#open.size;
+  }
+
   get isConnected(): boolean {
     return this.#open.size > 0;
   }
