@@ -1,5 +1,6 @@
 /** The ioredis connector of `paxlock/client`, with both major versions of ioredis. */
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import { Redis } from "ioredis";
 import { Redis as Redis5 } from "ioredis5";
 import * as assert from "uvu/assert";
@@ -9,7 +10,9 @@ import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import { suite } from "../support/suite.ts";
+import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import { until } from "../support/until.ts";
+import { Authority } from "../transport/certificates.ts";
 
 suite(
   "agent/connector",
@@ -120,6 +123,38 @@ suite(
         assert.is((await program.waitForExit(30_000)).code, 0, program.describe());
         const client = await node.client();
         await until("all keys are deleted", async () => (await client.call("DBSIZE")) === 0);
+      });
+    });
+
+    test("with TLS, the writes of other clients do not hold back an unlock in an exit handler", async () => {
+      await withTemporaryDirectory(async (directory) => {
+        const files = await (await Authority.create(directory, "ours")).sign("server");
+        const [ca, cert, key] = [files.ca, files.cert, files.key].map((path) =>
+          readFileSync(path, "utf8"),
+        );
+        await withPaxlock({ tls: files }, async (node) => {
+          const source = `
+            import { Redis } from "ioredis";
+            import { agentConnector } from "./src/client/index.ts";
+            const Connector = agentConnector(["127.0.0.1:${node.port}"]);
+            const busy = new Redis({ Connector, tls: ${JSON.stringify({ ca, cert, key })} });
+            const holders = [busy.duplicate(), busy.duplicate()];
+            console.log((await busy.echo("x".repeat(500_000))).length);
+            for (const [index, holder] of holders.entries()) {
+              await holder.set("lock" + index, "me");
+              process.on("exit", () => holder.del("lock" + index));
+            }
+            for (let count = 0; count < 10; count += 1) busy.blpop("never", 0);
+            process.exit();`;
+          const args = ["--import", "tsx", "--input-type=module", "-e", source];
+          const cwd = new URL("../../", import.meta.url).pathname;
+          const program = new ManagedProcess({ command: process.execPath, args, cwd });
+
+          assert.is((await program.waitForExit(30_000)).code, 0, program.describe());
+          assert.is(program.stdout, "500000\n");
+          const client = await node.client();
+          await until("both locks are free", async () => (await client.call("DBSIZE")) === 0);
+        });
       });
     });
 

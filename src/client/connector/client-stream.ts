@@ -6,11 +6,24 @@ import type { PipeEvents } from "../../agent/ports.ts";
 const LONGEST_TIMER_MS = 2 ** 31 - 1;
 
 /**
+ * A client's writes per event loop iteration that leave at once despite TLS. A TLS socket of its own would send one.
+ * Later ones are encrypted together, which keeps bursts fast.
+ */
+const IMMEDIATE_TLS_WRITES = 2;
+
+export interface ClientStreamOwner {
+  /** Called when the agent closes the connection. */
+  onClosing(): void;
+  flushTls(): void;
+}
+
+/**
  * A write reaches the node's socket during the call, because programs renew a lease before synchronous work, and unlock
  * in exit handlers. Everything else happens in a later tick, so that the client never runs inside a call of the agent.
  */
 export class ClientStream extends Duplex {
   readonly #agent: Agent;
+  readonly #owner: ClientStreamOwner;
   readonly #events: PipeEvents;
   /** Keeps the process alive as a socket would. The agent's own sockets and timers do not. */
   readonly #keepAlive = setInterval(() => undefined, LONGEST_TIMER_MS);
@@ -18,9 +31,9 @@ export class ClientStream extends Duplex {
   /** Completes the client's write once the agent reads again. */
   #onResumed: (() => void) | null = null;
   #isFull = false;
+  #writesInIteration = 0;
 
-  /** `onClosing` is called when the agent closes the connection. */
-  constructor(agent: Agent, onClosing: () => void) {
+  constructor(agent: Agent, owner: ClientStreamOwner) {
     super({ allowHalfOpen: false });
     const end = (): void => process.nextTick(() => this.push(null));
     const resume = (): void => {
@@ -29,12 +42,13 @@ export class ClientStream extends Duplex {
       this.#onResumed = null;
     };
     this.#agent = agent;
+    this.#owner = owner;
     this.#events = agent.accept(
       {
         write: (bytes) => this.#deliver(bytes),
         end,
         close: () => {
-          onClosing();
+          owner.onClosing();
           resume();
           end();
         },
@@ -76,6 +90,9 @@ export class ClientStream extends Duplex {
     const bytes = Buffer.concat(chunks.map(({ chunk }) => chunk));
     if (bytes.length > 0) this.#events.data(bytes);
     this.#agent.flush();
+    this.#writesInIteration += 1;
+    if (this.#writesInIteration === 1) setImmediate(() => (this.#writesInIteration = 0));
+    if (this.#writesInIteration <= IMMEDIATE_TLS_WRITES) this.#owner.flushTls();
     if (this.#isPaused) this.#onResumed = done;
     else done();
   }

@@ -9,6 +9,7 @@ import { formatEndpoint, parseEndpoint } from "../../base/address.ts";
 import type { Millis } from "../../base/ids.ts";
 import type { Scheduler } from "../../base/ports.ts";
 import { ClientStream } from "./client-stream.ts";
+import { FlushableTls } from "./flushable-tls.ts";
 import { dialNode, forwardEvents, pipeOf, SYSTEM_PORTS } from "./sockets.ts";
 import { CONNECTOR_VERSION } from "./version.ts";
 
@@ -133,6 +134,7 @@ interface AgentOwner extends Following {
 class SharedAgent {
   readonly #agent: Agent;
   readonly #owner: AgentOwner;
+  readonly #tlsLinks = new Set<FlushableTls>();
   #connections = 0;
   /** The last problem of each address since the agent has found a node. */
   readonly #problems = new Map<string, string>();
@@ -149,8 +151,10 @@ class SharedAgent {
         ...SYSTEM_PORTS,
         scheduler: BACKGROUND,
         dial: (address, events) => {
-          const options = tls === false ? undefined : { ...(tls !== true && tls), ...verified };
-          const socket = dialNode(address, options).unref();
+          const socket =
+            tls === false
+              ? dialNode(address, undefined).unref()
+              : this.#dialTls(address, { ...(tls !== true && tls), ...verified });
           forwardEvents(socket, events);
           return pipeOf(socket);
         },
@@ -163,7 +167,12 @@ class SharedAgent {
   }
 
   open(onError: OnError): Duplex {
-    const client = new ClientStream(this.#agent, () => (this.#onClosed = onError));
+    const client = new ClientStream(this.#agent, {
+      onClosing: () => (this.#onClosed = onError),
+      flushTls: () => {
+        for (const link of this.#tlsLinks) link.flush();
+      },
+    });
     this.#connections += 1;
     client.once("close", () => {
       this.#connections -= 1;
@@ -173,6 +182,12 @@ class SharedAgent {
       this.#agent.stop(() => clearTimeout(limit));
     });
     return client;
+  }
+
+  #dialTls(address: string, tls: ConnectionOptions): Duplex {
+    const link = new FlushableTls(address, tls);
+    this.#tlsLinks.add(link);
+    return link.socket.once("close", () => this.#tlsLinks.delete(link));
   }
 
   /** A node's problem is an error only if it closes a connection. */

@@ -1,6 +1,6 @@
 /** Runs the agent on Node's sockets, clock and timers, for `paxlock agent` and the ioredis connector. */
 import { randomBytes } from "node:crypto";
-import { connect, type Socket } from "node:net";
+import { connect, type Socket, type TcpNetConnectOpts } from "node:net";
 import type { Duplex } from "node:stream";
 import { connect as connectTls, type ConnectionOptions } from "node:tls";
 import type { AgentPorts, Pipe, PipeEvents } from "../../agent/ports.ts";
@@ -30,10 +30,17 @@ const lookup = nodeLookup();
 
 /** Connects to a valid `host:port`. `tls` is undefined for a connection without TLS. */
 export function dialNode(address: string, tls: ConnectionOptions | undefined): Socket {
+  const options = dialOptions(address, tls);
+  return (tls === undefined ? connect(options) : connectTls({ ...tls, ...options })).setNoDelay();
+}
+
+export function dialOptions(
+  address: string,
+  tls: ConnectionOptions | undefined,
+): TcpNetConnectOpts {
   const parsed = parseEndpoint(address);
   assert(parsed.ok, "the agent's addresses have been checked");
-  const options = { lookup: tls?.lookup ?? lookup, ...parsed.endpoint, allowHalfOpen: true };
-  return (tls === undefined ? connect(options) : connectTls({ ...tls, ...options })).setNoDelay();
+  return { lookup: tls?.lookup ?? lookup, ...parsed.endpoint, allowHalfOpen: true };
 }
 
 /** Explains the error of a connection to a node. */
