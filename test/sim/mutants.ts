@@ -1863,6 +1863,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/receipts/named-commands.ts",
     find: "return resumeWait(keyspace, wait);",
     replace: "return startWait(keyspace, wait);",
+    known: "mutant-1",
     flags: AGENTS,
   },
   {
@@ -1870,6 +1871,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/receipts/named-waits.ts",
     find: "if (attempt <= found.wait.attempt)",
     replace: "if (false)",
+    known: "mutant-5",
     flags: AGENTS,
   },
   {
@@ -1877,6 +1879,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/receipts/named-waits.ts",
     find: " || operation.attempt < found.wait.attempt",
     replace: "",
+    known: "mutant-5",
     flags: AGENTS,
   },
   {
@@ -1908,6 +1911,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "router/split.ts",
     find: "context: sink.context,",
     replace: "context: { lane: sink.context?.lane },",
+    known: "mutant-1",
     flags: DELAYS,
   },
   {
@@ -1923,6 +1927,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "server/streams/stream-ties.ts",
     find: "return this.whenTied(connection, offset, start);",
     replace: "return start();",
+    known: "mutant-2",
     flags: DELAYS,
   },
   {
@@ -1930,6 +1935,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "server/streams/stream.ts",
     find: "this.#raiseBarrier(this.current);",
     replace: ";",
+    known: "mutant-1",
     flags: DELAYS,
   },
   {
@@ -1937,7 +1943,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "agent/stream.ts",
     find: "this.#answered >= this.#tiedThrough && ",
     replace: "",
-    known: "mutant-5",
+    known: "mutant-6",
     flags: DELAYS,
   },
   {
