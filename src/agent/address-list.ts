@@ -42,6 +42,11 @@ export class AddressList {
     return hasReason && !this.#listsMember;
   }
 
+  /** False after a change of the configured addresses, until one of them has led to the agent's cluster. */
+  get isConfirmed(): boolean {
+    return areSame(this.#confirmed, this.configured);
+  }
+
   /** True if a split may have taken the configured nodes to `cluster`. */
   mayHaveLeftFor(cluster: string): boolean {
     return this.#splitClusters.includes(cluster) && !this.#listsMember;

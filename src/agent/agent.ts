@@ -73,7 +73,10 @@ export class Agent {
 
   /** Starts to dial `addresses`, which must not be empty. The nodes need not be reachable yet. */
   constructor(addresses: readonly string[], given: AgentPorts, following: Following = {}) {
-    this.#reporter = new Reporter(given, () => ({
+    let lastLogin = given.login();
+    const login: AgentPorts["login"] = () =>
+      this.withholdsLogin ? lastLogin : (lastLogin = given.login());
+    this.#reporter = new Reporter({ ...given, login }, () => ({
       current: this.#current,
       open: this.#links.open(),
       connections: this.#streams.size + this.#relays.size,
@@ -81,6 +84,7 @@ export class Agent {
     }));
     const ports: AgentPorts = {
       ...given,
+      login,
       report: (event) => {
         this.#reporter.note(event);
         given.report(event);
@@ -137,6 +141,11 @@ export class Agent {
   /** True if a new connection would be served at once. */
   get isReady(): boolean {
     return this.#current?.status?.state === "ready" || this.#isRelaying;
+  }
+
+  /** True while the agent keeps its earlier login, because a newer one may be meant for another cluster. */
+  get withholdsLogin(): boolean {
+    return this.#links.mayMeanOtherCluster;
   }
 
   selfReport(): SelfReport {

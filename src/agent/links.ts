@@ -58,6 +58,11 @@ export class Links<Stream extends LinkedStream> {
     this.#arrange();
   }
 
+  /** True while the configuration may be that of another cluster than the one in use. */
+  get mayMeanOtherCluster(): boolean {
+    return this.#cluster.id !== null && !this.#addresses.isConfirmed;
+  }
+
   /** Returns the links that can carry streams, in the order of preference. */
   open(): Link<Stream>[] {
     const [distinct, duplicates]: [Link<Stream>[], Link<Stream>[]] = [[], []];

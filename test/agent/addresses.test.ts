@@ -106,6 +106,25 @@ suite("agent: new addresses", (test) => {
     assert.equal([agent.node.opened.length, client.isClosed], [1, false]);
   });
 
+  test("a password that comes with new addresses is sent only if those lead to the same cluster", () => {
+    for (const followsNodes of [false, true]) {
+      for (const name of ["one", "two"]) {
+        const { cluster, second, agent } = started(followsNodes);
+        form(second, name);
+        agent.login = { user: "shop", password: "changed" };
+        agent.core.configure(addressesOf(second), followsNodes);
+        cluster.pass(3_000);
+        const client = agent.connect("a");
+        cluster.pass(100);
+
+        const isSent = JSON.stringify(cluster.nodes.map(({ frames }) => frames)).includes(
+          "changed",
+        );
+        assert.equal([client.received, isSent], ["a", name === "one"]);
+      }
+    }
+  });
+
   test("the addresses of another cluster take effect only at a restart", () => {
     const { cluster, first, second, agent, start } = started(true);
     form(second, "two");

@@ -123,6 +123,8 @@ class AgentProcess {
         { nodes: access.addresses },
         "reloaded the addresses, the password and the certificates",
       );
+      if (access.login !== null && this.#agent?.withholdsLogin === true)
+        log.info("keeping the earlier password until a listed address leads to this cluster");
       this.#isLoginChecked = false;
       // Without a link, the last address may belong to another cluster by now.
       if (this.#agent?.isReady === true) void this.#checkLogin();
@@ -150,6 +152,7 @@ class AgentProcess {
   async #checkLogin(): Promise<void> {
     const { target, login } = this.#settings.access;
     if (this.#node === null || this.#isLoginChecked || login === null) return;
+    if (this.#agent?.withholdsLogin === true) return;
     this.#isLoginChecked = true;
     const parsed = parseEndpoint(this.#node);
     assert(parsed.ok, "the agent uses valid addresses");
