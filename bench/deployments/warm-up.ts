@@ -1,15 +1,12 @@
 /** Runs a closed loop on a system until its throughput stops rising. */
 import type { Testbed } from "../faults/testbed.ts";
-import { isSteady } from "../peers/warm-up.ts";
+import { isSteady, isTrendFlat } from "../peers/warm-up.ts";
 import { runLoad, type Settings } from "./load.ts";
 import type { Load } from "./plan.ts";
 import type { Subject } from "./systems.ts";
 
 const WINDOW_SECONDS = 3.5;
-const WINDOWS_MAX = 20;
-
-/** Throughput can stall while a JIT compiler is still busy. etcd has none. */
-const JIT_WINDOWS_MIN = 6;
+const WINDOWS_MAX = 30;
 
 /** Returns false if the throughput was still rising at the time limit. */
 export async function warmUp(
@@ -17,7 +14,7 @@ export async function warmUp(
   load: Load,
   run: Omit<Settings, "seconds"> & { readonly progress: (line: string) => void },
 ): Promise<boolean> {
-  const windowsMin = testbed.system.client === "etcd" ? 0 : JIT_WINDOWS_MIN;
+  const hasJit = testbed.system.client !== "etcd";
   const rates: number[] = [];
   while (rates.length < WINDOWS_MAX) {
     const { completed, seconds } = await runLoad(testbed, load, {
@@ -26,7 +23,7 @@ export async function warmUp(
     });
     rates.push(completed / seconds);
     run.progress(`  ${load.lock} lock: ${Math.round(completed / seconds)} pairs/s`);
-    if (rates.length >= windowsMin && isSteady(rates)) return true;
+    if (isSteady(rates) && (!hasJit || isTrendFlat(rates))) return true;
   }
   return false;
 }

@@ -29,3 +29,12 @@ export async function untilSteady(
 export function isSteady(rates: readonly number[]): boolean {
   return Math.max(...rates.slice(-2)) < Math.max(0, ...rates.slice(0, -2)) * GAIN_MIN;
 }
+
+/**
+ * True if the last three rates together are no better than the three before them. While a JIT compiler is busy, one fast
+ * window can hide a slow rise from {@link isSteady}.
+ */
+export function isTrendFlat(rates: readonly number[]): boolean {
+  const sum = (some: readonly number[]): number => some.reduce((total, one) => total + one, 0);
+  return rates.length >= 6 && sum(rates.slice(-3)) < sum(rates.slice(-6, -3)) * GAIN_MIN;
+}

@@ -5,6 +5,7 @@ import { deployedCostTable, summarizeCosts } from "../../bench/cost/deployed-res
 import type { Sample } from "../../bench/deployments/load.ts";
 import { planError, readPlan } from "../../bench/deployments/plan.ts";
 import { deploymentsText, summarizeSamples } from "../../bench/deployments/results.ts";
+import { isTrendFlat } from "../../bench/peers/warm-up.ts";
 import { suite } from "../support/suite.ts";
 
 function sample(arrived: number, completed = arrived, succeeded = arrived): Sample {
@@ -63,6 +64,14 @@ suite("bench/deployments", (test) => {
     assert.is(
       deployedCostTable(costs).rows[1]?.join(" "),
       "second 2,000 125 250 500 2.00 (1.00–2.00)",
+    );
+  });
+
+  test("a warm-up continues through a slow rise with one fast window", () => {
+    const rates = [75, 86, 84, 100, 86, 97, 96, 98, 95];
+    assert.equal(
+      [5, 6, 9].map((count) => isTrendFlat(rates.slice(0, count))),
+      [false, false, true],
     );
   });
 
