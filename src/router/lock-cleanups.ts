@@ -22,6 +22,8 @@ export interface CleanupOptions {
   readonly behind?: LockSession;
   /** Delays the first attempt. The cleanup counts as pending during the delay. */
   readonly delayTicks?: number;
+  /** Runs after the other delays, and starts the first attempt by calling `send`. */
+  readonly prepare?: ((send: () => void) => void) | undefined;
   /** Routes each attempt to the group that owns this lock at the time. */
   readonly anchor?: Anchor;
   /**
@@ -70,7 +72,7 @@ export class LockCleanups {
 
   /** Sends `operation` to the group, and retries until it is applied. */
   send(group: GroupId, operation: Operation, options: CleanupOptions): void {
-    const { done, behind, delayTicks = 0, anchor, name, atMostOnce = false } = options;
+    const { done, behind, prepare, delayTicks = 0, anchor, name, atMostOnce = false } = options;
     if (name !== undefined && this.#pending.has(name)) return;
     const remaining = [...(options.otherAnchors ?? [])];
     const end = (): void => {
@@ -97,7 +99,8 @@ export class LockCleanups {
     };
     const cleanup: Cleanup = { group, operation, anchor, resolve, cancelled: false, after: [] };
     this.#pending.set(name ?? cleanup, cleanup);
-    const begin = behind === undefined ? send : () => behind.behind(group, send);
+    const first = prepare === undefined ? send : () => prepare(send);
+    const begin = behind === undefined ? first : () => behind.behind(group, first);
     if (delayTicks === 0) begin();
     else this.#later(delayTicks, begin);
   }

@@ -276,9 +276,9 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     this.abandon();
   }
 
-  leave(): void {
+  leave(isMoving: boolean): void {
     this.dropClient();
-    this.stop();
+    this.#stop(isMoving);
   }
 
   /**
@@ -292,11 +292,15 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
 
   /** The request of a resumable session keeps its queue position, so that the client can continue on another node. */
   stop(): void {
+    this.#stop(this.#host.context.members.length > 1);
+  }
+
+  #stop(isMoving: boolean): void {
     if (this.#undo === null) {
       if (!this.session.resumable) this.#cancel(this.#isNx ? null : errors.WAIT_STOPPED);
     } else if (!this.isFinished && !this.#isUndoing) {
       this.#finish(errors.WAIT_STOPPED);
-      this.#undo.unlessResent();
+      this.#undo.unlessResent(isMoving);
     }
   }
 

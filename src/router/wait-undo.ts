@@ -13,6 +13,7 @@ import type { CleanupOptions, LockCleanups } from "./lock-cleanups.ts";
 import type { LockRequestOperation } from "./lock-replies.ts";
 import type { LockSession } from "./lock-session.ts";
 import type { NodeContext } from "./node-context.ts";
+import { awaitTakeover } from "./pop-takeover.ts";
 
 interface UndoHost {
   readonly context: NodeContext;
@@ -60,13 +61,21 @@ export class WaitUndo {
     this.#host.cleanups.send(request.firstGroup, this.#step(0, false), { anchor: request });
   }
 
-  /** For a stream that has left this node. Its agent may have failed, or may resend the command elsewhere. */
-  unlessResent(): void {
-    const delayTicks = Math.ceil(WAIT_MOVE_GRACE_MS / this.#host.context.timings.tickMs);
+  /** For a stream that has left this node. Unless it `isMoving`, its agent may have failed. */
+  unlessResent(isMoving: boolean): void {
+    const { context } = this.#host;
+    const delayTicks = Math.ceil(WAIT_MOVE_GRACE_MS / context.timings.tickMs);
+    const afterTakeover = (send: () => void): void => {
+      awaitTakeover(context, this.#request, (isOverdue) => {
+        if (isOverdue) this.now();
+        send();
+      });
+    };
     const done = (reply: Reply): void => {
       if (reply === UNDO.hasResult) this.#send(this.#step(0, false), { delayTicks });
     };
-    this.#send(this.#step(WAIT_MOVE_GRACE_MS, false), { done });
+    const prepare = isMoving && this.#operation.kind === "element" ? afterTakeover : undefined;
+    this.#send(this.#step(WAIT_MOVE_GRACE_MS, false), { prepare, done });
   }
 
   #send(step: Operation, options: CleanupOptions): void {

@@ -178,13 +178,13 @@ async function play(
     const admin = await testbed.cluster.node(1).client();
     await taken(admin, "TENANT", "SET", "orders", ...limits.split(" "));
     const title = `${titleOf(scene)}, ${scene.hasLimits ? "with" : "without"} limits`;
-    const fail = async (): Promise<void> => {
-      const pauseMs = await failAgentsNode(testbed, scene);
-      console.log(`summary: ${title}: longest pause ${Math.round(pauseMs)} ms`);
-    };
-    const found = await withQueues(testbed.cluster, drivers, async () =>
-      scene.hasLimits ? workload.withLeasesOnly(fail) : workload.duringPlannedWork(fail),
-    );
+    const found = await withQueues(testbed.cluster, drivers, async (onFault) => {
+      const fail = async (): Promise<void> => {
+        const pauseMs = await failAgentsNode(testbed, scene, onFault);
+        console.log(`summary: ${title}: longest pause ${Math.round(pauseMs)} ms`);
+      };
+      return scene.hasLimits ? workload.withLeasesOnly(fail) : workload.duringPlannedWork(fail);
+    });
     for (const problem of found) console.log(`${title}: ${problem}`);
     problems.push(...found);
     assert.equal(await tokens(), before, `${title}: the holders keep their locks`);

@@ -86,11 +86,44 @@ suite("waits on a moved stream", (test) => {
   });
 
   test("a waiter gets nothing once its application or its agent has gone", () => {
-    for (const frame of [END, LEAVE]) {
+    for (const isAgentGone of [false, true]) {
       const node = new TestNode();
-      copiesOf(node, "BLPOP l 0")().send(frame);
+      const link = copiesOf(node, "BLPOP l 0")();
+      if (isAgentGone) node.frontEnd.process.post(0, () => link.socket.emit("end"));
+      else link.send(END);
+      node.pass(20);
 
       assert.is(node.run("RPUSH l x", "LLEN l").text, ":1\r\n:1\r\n");
+    }
+  });
+
+  test("a pop keeps its turn while its stream moves", () => {
+    for (const pop of ["BLPOP l 0", "BLMOVE l {l}taken LEFT LEFT 0"]) {
+      const node = new TestNode();
+      const send = copiesOf(node, pop);
+      const first = send();
+      const later = node.run(pop);
+      first.send(LEAVE);
+      node.run("RPUSH l x");
+      node.pass(1_000);
+      const second = send();
+      node.pass(2 * WAIT_MOVE_GRACE_MS);
+
+      assert.equal([first.text, second.text.endsWith("x\r\n"), later.text], ["", true, ""], pop);
+    }
+  });
+
+  test("a one-second signal reaches the next waiter if a moving stream never arrives", () => {
+    for (let afterMs = 0; afterMs < 2 * WAIT_MOVE_GRACE_MS; afterMs += 500) {
+      const node = new TestNode();
+      const first = copiesOf(node, "BLPOP l 0")();
+      const later = node.run("BLPOP l 0");
+      first.send(LEAVE);
+      node.pass(afterMs);
+      node.run("MULTI", "RPUSH l x", "PEXPIRE l 1000", "EXEC");
+      node.pass(1_000);
+
+      assert.is(later.text, POPPED, `after ${afterMs} ms`);
     }
   });
 

@@ -79,7 +79,11 @@ export function titleOf({ fault, role, movesSlots }: Failure): string {
  * Injects the fault, waits until the agent's connections are served again, and repairs the node. Returns the longest
  * wait for a write, in ms. Throws if one of those writes fails or does not run exactly once.
  */
-export async function failAgentsNode(testbed: Testbed, failure: Failure): Promise<number> {
+export async function failAgentsNode(
+  testbed: Testbed,
+  failure: Failure,
+  onFault?: () => void,
+): Promise<number> {
   const { cluster, network, agent } = testbed;
   const { victim, survivor } = await assignRole(testbed, failure.role);
   const node = cluster.node(victim);
@@ -98,7 +102,9 @@ export async function failAgentsNode(testbed: Testbed, failure: Failure): Promis
   }[failure.fault];
   const play = async (): Promise<void> => {
     await sleep(PHASE_MS);
-    await inject();
+    const injected = inject();
+    onFault?.();
+    await injected;
     const before = counter.count;
     await until(
       "the agent works with another node",

@@ -1,4 +1,4 @@
-/** Keeps waiters queued behind a holder for the whole of a failure. */
+/** Keeps waiters queued during a failure. The holders of fair locks release them as the failure begins. */
 import * as assert from "uvu/assert";
 import type { Driver, Job } from "../sdk/driver.ts";
 import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
@@ -17,9 +17,10 @@ const WAITERS = 3;
 export async function withQueues<T>(
   cluster: PaxlockCluster,
   drivers: readonly Driver[],
-  failure: () => Promise<T>,
+  failure: (onFault: () => void) => Promise<T>,
 ): Promise<T> {
   const queues: Job[][] = [];
+  const fairQueues: Job[][] = [];
   let blocked = 0;
   for (const language of [...FAIR, ...WOKEN]) {
     const driver = drivers.find((one) => one.language === language);
@@ -32,13 +33,22 @@ export async function withQueues<T>(
     await holder.until("granted");
     if (WOKEN.includes(language)) jobs.push(start());
     else {
+      fairQueues.push(jobs);
       while (jobs.length <= WAITERS) {
         jobs.push(start());
         await untilBlocked(cluster, (blocked += 1));
       }
     }
   }
-  const result = await failure();
+  const endings: Promise<string>[] = [];
+  const result = await failure(() => {
+    for (const holder of fairQueues.flatMap((jobs) => jobs.splice(0, 1)))
+      endings.push(holder.end().catch(String));
+  });
+  assert.equal(
+    await Promise.all(endings),
+    fairQueues.map(() => "released"),
+  );
   await Promise.all(queues.map(serveInOrder));
   return result;
 }

@@ -925,8 +925,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "what undoes a request overtakes it",
     file: "router/lock-cleanups.ts",
-    find: "behind === undefined ? send :",
-    replace: "behind === undefined || group >= 0 ? send :",
+    find: "behind === undefined ? first :",
+    replace: "behind === undefined || group >= 0 ? first :",
     scenario: {
       file: "router/lock-order.test.ts",
       title: "a lost and resent RESUME is applied before the following session end",
@@ -1881,6 +1881,13 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "",
     known: "mutant-5",
     flags: AGENTS,
+  },
+  {
+    title: "an element skips a pop whose stream is moving",
+    file: "router/wait-undo.ts",
+    find: "{ prepare, done }",
+    replace: "{ done }",
+    flags: ["--agents=rolling"],
   },
   {
     title: "a resend gets an undone result [S9]",

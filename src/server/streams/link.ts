@@ -133,7 +133,7 @@ export class Link implements StreamCarrier {
   close(problem: string | null): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    for (const stream of this.streams.values()) stream.abandon();
+    for (const stream of this.streams.values()) stream.abandon("link-lost");
     this.#host.nodeList.delete(this);
     this.socket.destroy();
     this.#host.closed(this, problem);
@@ -199,7 +199,7 @@ export class Link implements StreamCarrier {
     if (frame.kind === "tie") return stream.ties.confirmed(frame.offset);
     if (frame.kind === "restamp") return stream.restamp(frame.stamp);
     if (frame.kind === "end") return stream.socket.receiveEnd();
-    stream.abandon();
+    stream.abandon("moving");
     return true;
   }
 

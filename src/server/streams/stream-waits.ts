@@ -76,12 +76,12 @@ export class StreamWaits {
     if (oldest?.name?.offset === offset) oldest.failedInFlight();
   }
 
-  /** Gives up the outstanding requests. If the stream `mayContinue`, the next node has time to claim them. */
-  close({ mayContinue }: { readonly mayContinue: boolean }): void {
+  /** Gives up the outstanding requests. Unless the stream has ended, the next node has time to claim them. */
+  close(cause: "moving" | "link-lost" | "ended"): void {
     this.#endPushes();
     for (const request of [...(this.#current?.session.requests ?? [])]) {
-      if (mayContinue) request.leave();
-      else request.abandon();
+      if (cause === "ended") request.abandon();
+      else request.leave(cause === "moving");
     }
   }
 

@@ -196,10 +196,10 @@ export class Stream implements ConnectionStream {
   }
 
   /** Ends the stream on this node without a further frame. Commands that have not started never run. */
-  abandon(): void {
+  abandon(cause: "moving" | "link-lost"): void {
     this.#isClosed = true;
     this.#deadline?.stop();
-    this.#waits.close({ mayContinue: true });
+    this.#waits.close(cause);
     this.#carrier.closed(this);
     this.#connection?.destroy();
   }
@@ -478,7 +478,7 @@ export class Stream implements ConnectionStream {
     if (reason === "dismissed") this.#send(NOTHING);
     this.#isClosed = true;
     this.#deadline?.stop();
-    this.#waits.close({ mayContinue: reason === "dropped" });
+    this.#waits.close(reason === "dropped" ? "moving" : "ended");
     this.#carrier.send({ kind: "close", handle: this.handle, reason, error });
     this.#carrier.closed(this);
   }

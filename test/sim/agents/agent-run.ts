@@ -32,6 +32,7 @@ import { AppConnection } from "./connection.ts";
 import { isFailure, Ledger } from "./ledger.ts";
 import { inject, SILENT_FAULTS } from "./node-faults.ts";
 import { PauseLimit } from "./pause-limit.ts";
+import { PopOrder } from "./pop-order.ts";
 import { destroyCluster, startBackup, startRestore } from "./restore.ts";
 import type { ChaosFault, Theme } from "./scenario.ts";
 import { CHAOS_FAULTS, DELAYS, drawShape, drawTheme, NODE_FAULTS } from "./scenario.ts";
@@ -75,6 +76,7 @@ export class AgentRun implements AppWorld {
   readonly #applications: Application[] = [];
   readonly #notes: string[] = [];
   readonly #pauses: PauseLimit;
+  readonly #pops: PopOrder;
 
   constructor(options: RunOptions) {
     const root = new Prng(options.seed);
@@ -97,6 +99,8 @@ export class AgentRun implements AppWorld {
     this.#wires = new Wires(this.events, root.split("wires"));
     this.#cluster = this.#createCluster(root.split("cluster"), "sim-0", false);
     this.#pauses = new PauseLimit(this.#cluster, this.swarm);
+    const login = ["AUTH", TENANT.user, TENANT.password];
+    this.#pops = new PopOrder(this.#hosts, login, root.split("pops"));
   }
 
   run(): Tally {
@@ -182,6 +186,8 @@ export class AgentRun implements AppWorld {
 
   #failOnce(): void {
     const [fault, victim] = [this.#random.pick(NODE_FAULTS), this.#pickVictim()];
+    // A node cannot tell a reset link from a dead agent, whose pops must get nothing.
+    if (fault !== "reset-links") this.#queuePops();
     this.#pauses.enforce(SILENT_FAULTS.has(fault) ? victim : null);
     const forMs = this.#random.pick([150, 400, 1_000, 2_500, 7_000]);
     this.#inject(fault, victim, forMs);
@@ -190,7 +196,12 @@ export class AgentRun implements AppWorld {
     this.#pass(1_000);
   }
 
+  #queuePops(): void {
+    if (this.hasNamedWaits) this.#pops.queue(this.#cluster.nodes, (unrest) => this.#until(unrest));
+  }
+
   #restartAll(): void {
+    this.#queuePops();
     this.#pauses.enforce();
     for (const node of this.#random.shuffle([...this.#cluster.nodes])) {
       const { life } = node;
@@ -311,6 +322,8 @@ export class AgentRun implements AppWorld {
       return late === undefined ? null : `${late.name} has not ${state}`;
     };
     this.phase = "finish";
+    this.#pops.push();
+    this.#until(() => this.#pops.unrest);
     this.#until(reached("finished"));
     // The audit must see what the old nodes do with their copies of the commands.
     this.#until(() => this.#unreadiness() ?? (this.#wires.isCut ? "a link is cut" : null));
@@ -369,6 +382,7 @@ export class AgentRun implements AppWorld {
       if (event.kind !== "moved") return;
       host.node = nodeAt(event.to);
       host.moves += 1;
+      this.#pops.push();
       if (event.from !== null) this.tally.add("agent moves");
     };
     const isLeaving = this.#theme === "split" && index > 0;
