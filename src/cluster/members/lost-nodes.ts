@@ -9,8 +9,11 @@
  * The timeout is counted in ticks, so a node that resumes after a pause does not take all other nodes for failed.
  */
 import type { GroupId, NodeId } from "../../base/ids.ts";
+import { WAIT_MOVE_GRACE_MS } from "../../base/limits.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
+import type { NodeBoot } from "../../machine/locks/lock-records.ts";
 import type { SessionView } from "../../machine/locks/lock-views.ts";
+import { isStreamSession } from "../../machine/locks/stream-session.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import type { LockCleanups } from "../../router/lock-cleanups.ts";
 import { isFormerMember } from "./roster-policy.ts";
@@ -24,6 +27,8 @@ export class LostNodes {
   readonly #leaderSinceTick = new Map<GroupId, number>();
   /** The tick at which a quarantined replica was first seen to have sessions, by group, node and boot. */
   readonly #quarantinedTick = new Map<string, number>();
+  /** The latest boot of each node that was found to have left sessions behind, and the tick in which it was. */
+  readonly #losses = new Map<NodeId, { readonly boot: number; readonly tick: number }>();
 
   constructor(context: NodeContext, cleanups: LockCleanups) {
     this.#context = context;
@@ -47,7 +52,8 @@ export class LostNodes {
       else if (!this.#leaderSinceTick.has(group.id)) this.#leaderSinceTick.set(group.id, tick);
       const sessions = group.hosted?.queries.sessions(0) ?? [];
       for (const [node, boot] of this.#lostBoots(group.id, sessions)) {
-        this.#endSessions(group.id, node, boot);
+        if (!this.#awaitsTakeovers(group.id, { node, boot }, sessions))
+          this.#endSessions(group.id, node, boot);
       }
     }
   }
@@ -68,6 +74,23 @@ export class LostNodes {
       }
     }
     return lost;
+  }
+
+  /** A node can restart before the waits of its agents have moved. Elements would skip a pop whose session is ending. */
+  #awaitsTakeovers(
+    group: GroupId,
+    { node, boot }: NodeBoot,
+    sessions: readonly SessionView[],
+  ): boolean {
+    const { self, tick, timings } = this.#context;
+    if (node !== self && this.#isLost(group, node, boot)) return false;
+    const known = this.#losses.get(node);
+    const loss = known !== undefined && known.boot >= boot ? known : { boot, tick };
+    this.#losses.set(node, loss);
+    return (
+      (tick - loss.tick) * timings.tickMs < WAIT_MOVE_GRACE_MS &&
+      sessions.some((one) => one.node === node && one.boot <= boot && isStreamSession(one.session))
+    );
   }
 
   #hasRestarted(group: GroupId, node: NodeId, sinceBoot: number): boolean {
