@@ -11,25 +11,31 @@ export interface DeployedCost {
   readonly nodeMicros: Summary;
   readonly leaderMicros: Summary;
   readonly agentMicros: Summary;
-  /** `nodeMicros` divided by that of the previous case, round by round. */
+  /** The index of an earlier case. */
+  readonly reference: number | null;
+  /** `nodeMicros` divided by that of the reference, round by round. */
   readonly ratio: Summary | null;
 }
 
 export function summarizeCosts(
-  cases: readonly { readonly name: string; readonly samples: readonly Sample[] }[],
+  cases: readonly (Pick<DeployedCost, "name" | "reference"> & {
+    readonly samples: readonly Sample[];
+  })[],
 ): DeployedCost[] {
   const costs: DeployedCost[] = [];
-  for (const { name, samples } of cases) {
+  for (const { name, reference, samples } of cases) {
     const perPair = (field: `${"server" | "leader" | "agent"}CpuSeconds`): Summary =>
       summarize(samples.map((one) => (1e6 * one[field]) / one.completed));
-    const [nodeMicros, previous] = [perPair("serverCpuSeconds"), costs.at(-1)?.nodeMicros];
+    const nodeMicros = perPair("serverCpuSeconds");
+    const divisor = reference === null ? undefined : costs[reference]?.nodeMicros;
     costs.push({
       name,
       pairsPerSecond: summarize(samples.map((one) => one.completed / one.seconds)),
       nodeMicros,
       leaderMicros: perPair("leaderCpuSeconds"),
       agentMicros: perPair("agentCpuSeconds"),
-      ratio: previous === undefined ? null : ratios(nodeMicros.values, previous.values),
+      reference,
+      ratio: divisor === undefined ? null : ratios(nodeMicros.values, divisor.values),
     });
   }
   return costs;
@@ -37,13 +43,16 @@ export function summarizeCosts(
 
 export function deployedCostTable(costs: readonly DeployedCost[]): Table {
   return {
-    head: ["case", "pairs/s", "agents, µs", "leader, µs", "all nodes, µs", "÷ previous row"],
-    rows: costs.map(({ name, pairsPerSecond, agentMicros, leaderMicros, nodeMicros, ratio }) => [
-      name,
-      ...[pairsPerSecond, agentMicros, leaderMicros, nodeMicros].map(({ median }) =>
-        median === 0 ? "" : thousands(median),
-      ),
-      ratio ? `${ratio.median.toFixed(2)} (${ratio.min.toFixed(2)}–${ratio.max.toFixed(2)})` : "",
-    ]),
+    head: ["case", "pairs/s", "agents, µs", "leader, µs", "all nodes, µs", "ratio", "to row"],
+    rows: costs.map(
+      ({ name, pairsPerSecond, agentMicros, leaderMicros, nodeMicros, ratio, reference }) => [
+        name,
+        ...[pairsPerSecond, agentMicros, leaderMicros, nodeMicros].map(({ median }) =>
+          median === 0 ? "" : thousands(median),
+        ),
+        ratio ? `${ratio.median.toFixed(2)} (${ratio.min.toFixed(2)}–${ratio.max.toFixed(2)})` : "",
+        reference === null ? "" : `${reference + 1}`,
+      ],
+    ),
   };
 }

@@ -26,15 +26,21 @@ export async function measureDeployedCost(run: CostRun): Promise<DeployedCost[]>
   const earlier = testbedOf(await prepareCommit(run.commit ?? LAST_RELEASE.commit));
   const direct = testbedOf(await prepareSubject("paxlock"));
   const deployed = testbedOf(await prepareSubject("paxlock-deployed"));
-  const caseOf = (name: string, testbed: Testbed<Subject>, lock: Load["lock"]) => {
+  const caseOf = (
+    name: string,
+    testbed: Testbed<Subject>,
+    lock: Load["lock"],
+    reference: number | null,
+  ) => {
     const load: Load = { lock, at: "all", workers, ownConnections: true };
-    return { name, testbed, load, samples: [] as Sample[] };
+    return { name, testbed, load, reference, samples: [] as Sample[] };
   };
   const cases = [
-    caseOf(`direct, simple lock, commit ${earlier.system.name}`, earlier, "simple"),
-    caseOf("direct, simple lock", direct, "simple"),
-    caseOf("deployed, simple lock", deployed, "simple"),
-    caseOf("deployed, Redisson lock", deployed, "Redisson"),
+    caseOf(`direct, simple lock, commit ${earlier.system.name}`, earlier, "simple", null),
+    caseOf("direct, simple lock", direct, "simple", 0),
+    caseOf("deployed, simple lock", deployed, "simple", 1),
+    caseOf("deployed, Redisson lock", deployed, "Redisson", 2),
+    caseOf("deployed, Lua lock", deployed, "Lua", 2),
   ];
   try {
     for (const testbed of [earlier, direct, deployed]) await testbed.startAll();
@@ -44,7 +50,7 @@ export async function measureDeployedCost(run: CostRun): Promise<DeployedCost[]>
         throw new Error(`${name}: the throughput was still rising after the warm-up`);
     }
     for (let round = 1; round <= run.rounds; round += 1) {
-      // The two cases of each ratio run back to back, and each of them is first in every other round.
+      // The order alternates, so that a drift in the machine's speed favours no case.
       for (const { name, testbed, load, samples } of round % 2 ? cases : cases.toReversed()) {
         const sample = await runLoad(testbed, load, settings);
         if (sample.error !== "") throw new Error(`${name}: ${sample.error}`);

@@ -61,8 +61,9 @@ export async function runLoad(
   const args = [
     ...[`-system=${system.client}`, `-window=${seconds}s`, `-seed=${seed}`],
     `-queued=${load.lock === "queued"}`,
+    `-lua=${load.lock === "Lua"}`,
     `-own-connections=${load.ownConnections ?? false}`,
-    ...(load.lock === "Redisson"
+    ...(load.lock === "Redisson" || load.lock === "Lua"
       ? [`-replay=${present(recording, "Redisson has been recorded")}`]
       : []),
     ...(system.loginFlags?.(leader) ?? []),

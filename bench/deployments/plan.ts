@@ -20,7 +20,8 @@ export const DELAYS: Record<Topology, { readonly roundTripMs: number; readonly f
   };
 
 export type Load = {
-  readonly lock: "simple" | "queued" | "Redisson";
+  /** `Lua` is the Redisson lock with scripts that Paxlock does not recognise. */
+  readonly lock: "simple" | "queued" | "Redisson" | "Lua";
   readonly at: "all" | "leader" | "followers";
   /** Gives each worker a connection. Otherwise, all requests to a server share one. */
   readonly ownConnections?: boolean;

@@ -42,17 +42,17 @@ suite(
         assert.ok(row.pairsPerSecond.min > 0 && row.remarks.length === 0, JSON.stringify(row));
     });
 
-    test("the cost suite has three ratios, and agents only in the generated deployment", async () => {
+    test("the cost suite has four ratios, and agents only in the generated deployment", async () => {
       const costs = await withTemporaryDirectory((directory) =>
         measureDeployedCost({ directory, rounds: 1, short: true, progress: () => undefined }),
       );
       assert.equal(
         costs.map(({ ratio }) => Number.isFinite(ratio?.median)),
-        [false, true, true, true],
+        [false, true, true, true, true],
       );
       assert.equal(
         costs.map(({ agentMicros }) => agentMicros.median > 0),
-        [false, false, true, true],
+        [false, false, true, true, true],
       );
     });
 

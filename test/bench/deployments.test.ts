@@ -58,12 +58,17 @@ suite("bench/deployments", (test) => {
 
   test("costs are divided within rounds, and the nodes' cost excludes the agents", () => {
     const costs = summarizeCosts([
-      { name: "first", samples: [1_000, 2_000, 4_000].map((pairs) => sample(pairs)) },
-      { name: "second", samples: [500, 2_000, 2_000].map((pairs) => sample(pairs)) },
+      {
+        name: "first",
+        reference: null,
+        samples: [1_000, 2_000, 4_000].map((pairs) => sample(pairs)),
+      },
+      { name: "other", reference: 0, samples: [1, 1, 1].map((pairs) => sample(pairs)) },
+      { name: "third", reference: 0, samples: [500, 2_000, 2_000].map((pairs) => sample(pairs)) },
     ]);
     assert.is(
-      deployedCostTable(costs).rows[1]?.join(" "),
-      "second 2,000 125 250 500 2.00 (1.00–2.00)",
+      deployedCostTable(costs).rows[2]?.join(" "),
+      "third 2,000 125 250 500 2.00 (1.00–2.00) 1",
     );
   });
 

@@ -27,6 +27,7 @@ const (
 var (
 	ownConnections = flag.Bool("own-connections", false, "give each worker a connection")
 	recordingPath  = flag.String("replay", "", "file of Redisson's commands, which replace Paxlock's simple lock")
+	inLua          = flag.Bool("lua", false, "change the replayed scripts, so that Paxlock runs them in Lua")
 	caPath         = flag.String("ca", "", "CA certificate, if etcd uses TLS")
 	user           = flag.String("user", "", "user of etcd")
 	password       = flag.String("password", "", "password of that user")

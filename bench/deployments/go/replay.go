@@ -1,6 +1,7 @@
 package main
 
 import (
+	"crypto/sha1"
 	"encoding/json"
 	"fmt"
 	"math/rand"
@@ -18,6 +19,20 @@ type recording struct {
 	Release [][]string
 }
 
+// changeScripts appends a comment to each script, because Paxlock recognises Redisson's scripts by their SHA-1.
+func (r *recording) changeScripts() {
+	shaOf := func(body string) string { return fmt.Sprintf("%x", sha1.Sum([]byte(body))) }
+	for _, load := range r.Setup {
+		original := shaOf(load[2])
+		load[2] += " -- changed"
+		for _, words := range append([][]string{r.Acquire}, r.Release...) {
+			if words[1] == original {
+				words[1] = shaOf(load[2])
+			}
+		}
+	}
+}
+
 // All connections lead to one cluster, which needs the scripts only once.
 var setup sync.Once
 
@@ -30,6 +45,9 @@ func replay(client rueidis.Client, path string) (locker, error) {
 	var recorded recording
 	if err := json.Unmarshal(text, &recorded); err != nil {
 		return nil, err
+	}
+	if *inLua {
+		recorded.changeScripts()
 	}
 	setup.Do(func() {
 		for _, words := range recorded.Setup {
