@@ -3,6 +3,7 @@ import type { Millis } from "../base/ids.ts";
 import { AGENT_PATIENCE_MS } from "../base/limits.ts";
 import type { Following } from "./address-list.ts";
 import { AddressList } from "./address-list.ts";
+import type { Login } from "./frames.ts";
 import { LATE_MS } from "./frames.ts";
 import { Judge, TROUBLE_TEXTS } from "./judge.ts";
 import type { Link } from "./link.ts";
@@ -44,6 +45,9 @@ interface Connection {
 export class Agent {
   readonly #ports: AgentPorts;
   readonly #links: Links<Stream>;
+  readonly #configuredLogin: () => Login | null;
+  /** The latest login that was configured for the cluster in use. */
+  #login: Login | null;
   readonly #judge = new Judge();
   readonly #reporter: Reporter;
   readonly #streamOwner: StreamOwner;
@@ -73,9 +77,9 @@ export class Agent {
 
   /** Starts to dial `addresses`, which must not be empty. The nodes need not be reachable yet. */
   constructor(addresses: readonly string[], given: AgentPorts, following: Following = {}) {
-    let lastLogin = given.login();
-    const login: AgentPorts["login"] = () =>
-      this.withholdsLogin ? lastLogin : (lastLogin = given.login());
+    this.#configuredLogin = () => given.login();
+    this.#login = given.login();
+    const login = (): Login | null => this.#updateLogin();
     this.#reporter = new Reporter({ ...given, login }, () => ({
       current: this.#current,
       open: this.#links.open(),
@@ -114,6 +118,7 @@ export class Agent {
     };
     this.#links = new Links<Stream>(new AddressList(addresses, following), ports, {
       changed: () => {
+        this.#updateLogin();
         const nowMs = ports.clock.monotonicMs();
         this.#choose(nowMs);
         if (this.#links.open().some((link) => link.isLate(nowMs))) this.#schedule(TICK_MS.busy);
@@ -169,6 +174,7 @@ export class Agent {
   /** Replaces the configured addresses, which must not be empty. The old ones stay in use until a new one works. */
   configure(addresses: readonly string[], followsNodes: boolean): void {
     this.#links.configure(addresses, followsNodes);
+    this.#updateLogin();
     this.#schedule(TICK_MS.busy);
   }
 
@@ -191,6 +197,11 @@ export class Agent {
     for (const stream of [...this.#streams.keys()]) stream.close(null);
     for (const relay of [...this.#relays]) relay.failed();
     this.#stopIfDone();
+  }
+
+  #updateLogin(): Login | null {
+    if (!this.withholdsLogin) this.#login = this.#configuredLogin();
+    return this.#login;
   }
 
   #stopIfDone(): void {
