@@ -52,7 +52,7 @@ export type Restriction =
 export type Trait =
   /** Runs at once inside MULTI, instead of being queued. */
   | "immediate"
-  /** Decides as which user or in which database the later commands run. */
+  /** Decides as which user, in which database or in which transaction the later commands run. */
   | "redirects"
   /** Can change keys or publish messages, although Redis does not flag it as a write. */
   | "may-write";

@@ -98,9 +98,9 @@ suite("commands on a moved stream", (test) => {
     assert.equal(tiesOf(resend(node, ["MULTI", "PUBLISH c m", "FLUSHDB", "INFO", "EXEC"])), []);
   });
 
-  test("[S10] the commands behind a login or SELECT start once the agent has its reply, even an error", () => {
+  test("[S10] the commands behind a login or an invalid SELECT start once the agent has its reply, even an error", () => {
     const node = new TestNode();
-    const commands = ["AUTH ann wrong", "HELLO 4", "SELECT 99", "AUTH default any", "SELECT 0"];
+    const commands = ["AUTH ann wrong", "HELLO 4", "SELECT 99", "AUTH default any"];
     for (const [index, command] of commands.entries()) {
       const link = resend(node, [command, "INCR k"]);
       assert.equal([link.outputs.at(-1)?.endsWait, link.isStreamClosed], [true, false], command);
@@ -129,6 +129,16 @@ suite("commands on a moved stream", (test) => {
       "-ERR +OK -UNKNOWN -UNKNOWN +OK -UNKNOWN +QUEUED -EXECABORT :1 ",
     );
     assert.ok(link.outputs.at(-1)?.isResumable);
+  });
+
+  test("[S1] a resent write behind a SELECT that is now denied does not run in another database", () => {
+    const node = new TestNode();
+    assert.is(resend(node, ["SELECT 1", "INCR k"]).text, "+OK\r\n:1\r\n");
+    node.run("ACL SETUSER default -select");
+    const link = resend(node, ["SELECT 1", "INCR k"]);
+
+    assert.match(link.text, /^-NOPERM.*\r\n-UNKNOWN.*\r\n$/);
+    assert.equal([link.isStreamClosed, node.run("EXISTS k").text], [false, ":0\r\n"]);
   });
 
   test("[S1] new commands behind a rejected MULTI wait, because the next node could queue them", () => {

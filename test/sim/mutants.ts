@@ -1942,7 +1942,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "server/streams/stream.ts",
     find: "this.#raiseBarrier(this.current);",
     replace: ";",
-    known: "mutant-1",
+    known: "mutant-2",
     flags: DELAYS,
   },
   {

@@ -33,6 +33,11 @@ function planSelect(args: readonly string[], session: Session): Plan {
   return answer(OK);
 }
 
+/** True if the arguments of a SELECT name a database that the session could use. All nodes agree on this. */
+export function isValidSelect(args: readonly string[], { db }: Session): boolean {
+  return args.length === 2 && typeof parseDatabase(args[1] ?? "", db) === "number";
+}
+
 /** SELECT in a script changes the database only until the script ends. */
 function selectInScript(args: readonly string[], current: number): ScriptCommand {
   const db = parseDatabase(args[1] ?? "", current);

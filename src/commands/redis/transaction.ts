@@ -298,7 +298,7 @@ export function transactionSpecs(commands: Commands): readonly CommandSpec[] {
       arity: 1,
       onMove: "setting",
       allowed: ["tenant"],
-      traits: ["immediate"],
+      traits: ["immediate", "redirects"],
       flags: always,
       summary: "Starts a transaction, queuing commands until EXEC",
       since: "1.2.0",

@@ -3,7 +3,7 @@
  *
  * [S10] No node starts a command behind a wait before the agent has the wait's reply. The agent then knows that those
  * commands have not run anywhere, and gives them a new stamp. Their old one could be below the horizon by then. The
- * same barrier follows a login or SELECT, which one node may accept and another reject.
+ * same barrier follows a login, which one node may accept and another reject.
  */
 import type { OpenFrame } from "../../agent/frames.ts";
 import type { CommandName } from "../../base/command-name.ts";

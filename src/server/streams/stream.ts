@@ -8,6 +8,7 @@ import type { CommandName } from "../../base/command-name.ts";
 import type { Millis, WallMillis } from "../../base/ids.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { isError } from "../../base/reply.ts";
+import { isValidSelect } from "../../commands/redis/connection.ts";
 import { refuse } from "../../commands/redis/transaction.ts";
 import type { Command } from "../../commands/table.ts";
 import { lookup, moveKindOf } from "../../commands/table.ts";
@@ -87,7 +88,7 @@ export class Stream implements ConnectionStream {
   #restart: number;
   /** The commands up to here get no name, and the stream cannot be resumed until they are answered. */
   #unnamedThrough = 0;
-  /** The commands up to here follow a rejected MULTI, and may have run as a transaction on another node. */
+  /** The commands up to here follow a rejected MULTI or SELECT, which an earlier node may have accepted. */
   #doubtedThrough = 0;
   #isPinned = false;
   #isInTransaction: boolean;
@@ -289,7 +290,8 @@ export class Stream implements ConnectionStream {
   #runSetting(args: readonly string[], connection: Connection): void {
     const { command, offset } = this.current;
     const start = (): void => this.#host.run(args, connection);
-    if (hasTrait(command?.spec ?? {}, "redirects")) this.#raiseBarrier(this.current);
+    if (command !== null && needsBarrier(command, args, connection))
+      this.#raiseBarrier(this.current);
     if (command?.spec.name === "exec") this.ties.startExec(connection, offset, start);
     else start();
   }
@@ -303,12 +305,10 @@ export class Stream implements ConnectionStream {
   #settingRejected(connection: Connection, rejected: StreamCommand): void {
     const { command, offset } = rejected;
     const { resentThrough } = this.#opened;
-    const isFollowed = offset < resentThrough && offset !== this.#waits.barrier;
-    const mayRunAgain = isFollowed && offset > this.#doubtedThrough;
-    if (mayRunAgain && hasTrait(command?.spec ?? {}, "redirects")) connection.end();
-    if (command?.spec.name !== "multi" || this.#isInTransaction) return;
-    // A barrier behind every MULTI would cost each transaction a round trip.
-    if (!isFollowed) return this.#raiseBarrier(rejected);
+    if (!hasTrait(command?.spec ?? {}, "redirects") || this.#isInTransaction) return;
+    if (offset === this.#waits.barrier || offset <= this.#doubtedThrough) return;
+    if (offset >= resentThrough) return this.#raiseBarrier(rejected);
+    if (!this.ties.isSupportedAt(offset)) return connection.end();
     this.#doubtedThrough = resentThrough;
     this.#unnamedThrough = Math.max(this.#unnamedThrough, resentThrough);
   }
@@ -519,6 +519,16 @@ export class Stream implements ConnectionStream {
     });
     this.#host.scheduler.defer(() => connection.release());
   }
+}
+
+/** MULTI and a valid SELECT are too frequent in pipelines to cost a round trip, and are rarely rejected. */
+function needsBarrier(
+  { spec }: Command,
+  args: readonly string[],
+  { session }: Connection,
+): boolean {
+  if (spec.name === "select") return !isValidSelect(args, session);
+  return spec.name !== "multi" && hasTrait(spec, "redirects");
 }
 
 function isWait(kind: MoveKind): boolean {
