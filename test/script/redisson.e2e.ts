@@ -8,6 +8,8 @@ import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
 import { RESTRICTED_SCRIPTS_MAX } from "../../src/base/limits.ts";
 import { Prng } from "../../src/base/prng.ts";
+import { isError } from "../../src/base/reply.ts";
+import { DENIED_IN_SCRIPT } from "../../src/commands/error-replies.ts";
 import { demandFor, EVENT_KINDS } from "../../src/machine/events.ts";
 import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
 import { createLuaEngine } from "../../src/machine/script/engine.ts";
@@ -108,6 +110,7 @@ suite(
     test("the native programs give the same replies, events and state as Lua", async () => {
       const bodies = await (scripts ??= readScripts());
       let nativeRuns = 0;
+      let denials = 0;
       for (let seed = 0; seed < 200; seed += 1) {
         const random = new Prng(`redisson ${seed}`);
         const level = random.pick([FEATURE_LEVEL, FEATURE_LEVEL, 15, 14, 13]);
@@ -131,15 +134,19 @@ suite(
             limits: { expiredPerEntryMax: seed % 2 },
           });
           node.machine.buildEventsFor(demandFor(EVENT_KINDS));
-          const session = limits === null ? fakeSession() : node.tenant("team", limits);
-          if (limits !== null) assert.is(node.text(`ACL SETUSER team-user ${rule}`), "OK");
-          return { node, session };
+          if (limits === null) return { node, session: fakeSession() };
+          node.tenant("team", limits);
+          assert.is(node.text(`ACL SETUSER team-user ${rule}`), "OK");
+          // A fake session keeps the permissions that it had at its login.
+          return { node, session: node.login("team-user") };
         });
         for (const line of Array.from({ length: 40 }, () => randomLines(random, bodies)).flat()) {
           const passedMs = random.pick([0, 0, 1, 50, 501]);
           const [ours, theirs] = twins.map(({ node, session }) => {
             const before = luaRuns;
             const reply = node.pass(passedMs).run(line, session);
+            if (isError(reply) && reply.text.startsWith(DENIED_IN_SCRIPT.command.text))
+              denials += 1;
             const { events, inspect } = node.machine;
             const counts = [inspect.keyspaceHits, inspect.keyspaceMisses];
             return {
@@ -152,6 +159,7 @@ suite(
         }
       }
       assert.ok(nativeRuns > 2_000, `${nativeRuns} calls ran natively`);
+      assert.ok(denials > 100, `${denials} commands were denied`);
     });
 
     test("a call runs in Lua wherever its steps could matter", async () => {
