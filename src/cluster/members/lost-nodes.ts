@@ -27,7 +27,7 @@ export class LostNodes {
   readonly #leaderSinceTick = new Map<GroupId, number>();
   /** The tick at which a quarantined replica was first seen to have sessions, by group, node and boot. */
   readonly #quarantinedTick = new Map<string, number>();
-  /** The latest boot of each node that was found to have left sessions behind, and the tick in which it was. */
+  /** For each node, the latest boot that has left sessions behind, and the tick at which this was detected. */
   readonly #losses = new Map<NodeId, { readonly boot: number; readonly tick: number }>();
 
   constructor(context: NodeContext, cleanups: LockCleanups) {

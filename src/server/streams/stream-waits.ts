@@ -21,7 +21,7 @@ export interface WaitsHost {
 }
 
 export class StreamWaits {
-  /** The end of such a command whose reply the agent is not known to have, or null. No later command may start. */
+  /** The end of a wait or setting whose reply the agent is not known to have, or null. No later command may start. */
   barrier: number | null = null;
   #current: { readonly user: string; readonly session: LockSession } | null = null;
   #unsubscribe: (() => void) | null = null;
