@@ -8,7 +8,7 @@ import type { Link, LinkedStream } from "./link.ts";
 
 type AnyLink = Pick<
   Link<LinkedStream>,
-  "status" | "silentMs" | "heardAtMs" | "probedAtMs" | "roundTripMs" | "busyUntilMs"
+  "status" | "silentMs" | "heardAtMs" | "probedAtMs" | "roundTripMs" | "busyUntilMs" | "observedMs"
 >;
 
 /** How long a node may be silent, or wait for its leaders, in addition to a few round trips. */
@@ -78,7 +78,10 @@ export class Judge {
     const heard = others.filter(
       (other) => trouble !== "silent" || other.heardAtMs > link.probedAtMs,
     );
-    const working = trouble === null ? undefined : heard.find((other) => this.works(other, nowMs));
+    // A node checks its leaders only while it has links, so a new link cannot report a long wait yet.
+    const isProven = (other: AnyLink): boolean =>
+      this.works(other, nowMs) && other.observedMs >= this.#patienceMs(other) / 2;
+    const working = trouble === null ? undefined : heard.find(isProven);
     if (trouble === "silent")
       return working ?? heard.find((other) => this.responds(other, nowMs)) ?? null;
     // A busy node may be the leader for which the link's node is waiting.

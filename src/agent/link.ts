@@ -120,6 +120,11 @@ export class Link<Stream extends LinkedStream> {
     return nowMs - this.#acceptedAtMs < YOUNG_MS;
   }
 
+  /** The time from the node's first status to its latest frame. */
+  get observedMs(): Millis {
+    return this.heardAtMs - this.#acceptedAtMs;
+  }
+
   /** Returns the node's time. The agent's own wall clock plays no part. */
   stamp(nowMs: Millis): WallMillis {
     return (this.status?.stamp ?? 0) + Math.floor(nowMs - this.#statusAtMs);

@@ -173,6 +173,25 @@ suite("agent: moving", (test) => {
     assert.equal([agent.moves.length, client.received], [length, "ab"]);
   });
 
+  test("an election causes no move to a new link, whose node has only begun to wait", () => {
+    for (let phaseMs = 0; phaseMs < 50; phaseMs += 5) {
+      const { cluster, agent, client } = started((node) => (node.hasHeartbeats = true), 4);
+      const { node } = agent;
+      const spare = cluster.nodes.find(({ isConnected }) => !isConnected);
+      client.send("SUBSCRIBE");
+      for (const each of cluster.nodes) if (each !== spare) each.become({ stalledMs: 500 });
+      cluster.pass(300);
+      cluster.nodes.find((each) => each !== node && each !== spare)?.kill();
+      // The node's first check starts shortly after the agent has dialled it.
+      for (let ms = 0, waitedMs = -phaseMs; ms < 1_000; ms += 1) {
+        if (spare?.isConnected) spare.become({ stalledMs: Math.max(0, ++waitedMs) });
+        cluster.pass(1);
+      }
+
+      assert.equal([spare?.isConnected, agent.node.id], [true, node.id]);
+    }
+  });
+
   test("a pause of the agent itself causes no move", () => {
     const { cluster, agent, client } = started();
     const { length } = agent.moves;
