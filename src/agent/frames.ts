@@ -19,12 +19,12 @@ export const LINK_REQUEST = `*3\r\n$6\r\nCLIENT\r\n$4\r\nLINK\r\n$1\r\n${LINK_VE
 export const LINK_ACCEPTED = "+OK\r\n";
 
 /**
- * The revisions of the frames, by the release that has introduced them. A link uses the lower revision of its two
- * sides. A frame, flag or enum value may be sent only if the link's revision has it, because decoders are strict.
+ * The revisions of the frames. A link uses the lower revision of its two sides. A frame, field, flag or enum value may
+ * be sent only if the link's revision has it, because decoders are strict.
  */
-export const REVISIONS = { v0_11: 1, v0_13: 2 } as const;
+export const REVISIONS = { v0_11: 1, v0_13: 2, loginBarrier: 3 } as const;
 
-export const LATEST_REVISION: number = REVISIONS.v0_13;
+export const LATEST_REVISION: number = REVISIONS.loginBarrier;
 
 /** The largest payload of a `data` frame. */
 export const DATA_BYTES_MAX = 32 * 1024;
@@ -96,6 +96,8 @@ export interface StreamHistory {
   readonly waitedMs: Millis;
   /** How often the stream has been opened before. It orders the copies of a wait [S9]. */
   readonly attempt: number;
+  /** A node without the barrier behind logins [S10] may have run the commands up to here. Absent before revision 3. */
+  readonly noBarrierThrough?: number;
 }
 
 /** Follows an `out` frame that ends a wait, and replaces the stamps of the input behind that wait [S10]. */
@@ -377,6 +379,7 @@ function writeOpen(writer: ByteWriter, frame: OpenFrame): void {
   writer.varint(frame.history.tiedThrough);
   writer.varint(frame.history.waitedMs);
   writer.varint(frame.history.attempt);
+  if (frame.history.noBarrierThrough !== undefined) writer.varint(frame.history.noBarrierThrough);
 }
 
 function writeLogin(writer: ByteWriter, login: Login | null): void {
@@ -477,6 +480,7 @@ function readOpen(reader: ByteReader, handle: number): OpenFrame | null {
         tiedThrough: reader.varint(),
         waitedMs: reader.varint(),
         attempt: reader.varint(),
+        ...(reader.remaining > 0 && { noBarrierThrough: reader.varint() }),
       },
     }),
   };

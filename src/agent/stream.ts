@@ -3,7 +3,7 @@ import { STREAM_ID_BYTES } from "../base/command-name.ts";
 import type { Millis } from "../base/ids.ts";
 import { AGENT_KEPT_BYTES_MAX, STREAM_KEPT_BYTES_MAX } from "../base/limits.ts";
 import type { CloseFrame, Login, OutFrame } from "./frames.ts";
-import { DATA_OVERHEAD_BYTES, REVISIONS, WINDOW_BYTES } from "./frames.ts";
+import { DATA_OVERHEAD_BYTES, LATEST_REVISION, REVISIONS, WINDOW_BYTES } from "./frames.ts";
 import type { InputTotal } from "./input-log.ts";
 import { InputLog } from "./input-log.ts";
 import type { Link, LinkedStream } from "./link.ts";
@@ -56,8 +56,9 @@ export class Stream implements PipeEvents, LinkedStream {
   /** The end of the last command for which the stream was tied: to the current link, and to an earlier one [S8]. */
   #tiedThrough = 0;
   #earlierTiedThrough = 0;
-  /** False if the node starts such commands without asking. */
-  #hasTies = true;
+  #noBarrierThrough = 0;
+  /** The revision of the current or last link. */
+  #revision = LATEST_REVISION;
   #attempt = 0;
   #window = 0;
   #isPaused = false;
@@ -154,7 +155,7 @@ export class Stream implements PipeEvents, LinkedStream {
     this.#window = WINDOW_BYTES;
     this.#isEndSent = false;
     this.#input.rewind(this.#restart);
-    this.#hasTies = link.revision >= REVISIONS.v0_13;
+    this.#revision = link.revision;
     const waitedMs = Math.floor(this.#owner.ports.clock.monotonicMs() - this.progressAtMs);
     const attempt = this.#attempt;
     this.#attempt += 1;
@@ -169,8 +170,15 @@ export class Stream implements PipeEvents, LinkedStream {
       restart: this.#restart,
       answered: this.#answered,
       resentThrough: this.#resentThrough,
-      ...(this.#hasTies && {
-        history: { tiedThrough: this.#earlierTiedThrough, waitedMs, attempt },
+      ...(link.revision >= REVISIONS.v0_13 && {
+        history: {
+          tiedThrough: this.#earlierTiedThrough,
+          waitedMs,
+          attempt,
+          ...(link.revision >= REVISIONS.loginBarrier && {
+            noBarrierThrough: this.#noBarrierThrough,
+          }),
+        },
       }),
     });
     this.#send();
@@ -271,7 +279,10 @@ export class Stream implements PipeEvents, LinkedStream {
   #continueElsewhere(ranThrough: number): void {
     this.#detach();
     this.#resentThrough = Math.max(this.#resentThrough, ranThrough);
-    const tiedThrough = this.#hasTies ? Math.min(this.#tiedThrough, ranThrough) : ranThrough;
+    if (this.#revision < REVISIONS.loginBarrier)
+      this.#noBarrierThrough = Math.max(this.#noBarrierThrough, ranThrough);
+    const hadTies = this.#revision >= REVISIONS.v0_13;
+    const tiedThrough = hadTies ? Math.min(this.#tiedThrough, ranThrough) : ranThrough;
     this.#earlierTiedThrough = Math.max(this.#earlierTiedThrough, tiedThrough);
     this.#tiedThrough = 0;
     if (!this.#canContinue) this.close("its node failed or stopped while it could not be resumed");

@@ -282,12 +282,17 @@ suite("agent: clusters", (test) => {
     assert.equal([cluster.node("node0").relayed, client.isClosed], ["", true]);
   });
 
-  test("[S8] a command without a tie may have started only on a node of revision 1", () => {
-    for (const isCurrent of [false, true]) {
+  test("[S8] [S10] the next node learns which commands a node of an earlier revision may have started", () => {
+    for (const { from, to, expected } of [
+      { from: 1, to: 3, expected: [2, 2] },
+      { from: 2, to: 3, expected: [0, 2] },
+      { from: 3, to: 3, expected: [0, 0] },
+      { from: 3, to: 2, expected: [0, undefined] },
+    ]) {
       const cluster = new FakeCluster(2);
       const [first, second] = [cluster.node("node0"), cluster.node("node1")];
-      // Only the nodes with heartbeats name their revision.
-      [first.hasHeartbeats, second.hasHeartbeats, second.isUp] = [isCurrent, true, false];
+      [first.hasHeartbeats, second.hasHeartbeats, second.isUp] = [from > 1, true, false];
+      [first.revision, second.revision] = [from, to];
       const client = new VirtualAgent(cluster).connect("a");
       cluster.pass(200);
       second.isUp = true;
@@ -296,7 +301,8 @@ suite("agent: clusters", (test) => {
       cluster.pass(3_000);
 
       const [{ resentThrough, history } = {}] = second.opened;
-      assert.equal([resentThrough, history?.tiedThrough], [2, isCurrent ? 0 : 2]);
+      assert.is(resentThrough, 2);
+      assert.equal([history?.tiedThrough, history?.noBarrierThrough], expected);
     }
   });
 

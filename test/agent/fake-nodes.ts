@@ -46,6 +46,8 @@ export class FakeNode {
   isUp = true;
   /** False for a node before 0.13.0. Set it before the agent starts. */
   hasHeartbeats = false;
+  /** Only a node with heartbeats names its revision. */
+  revision = LATEST_REVISION;
   /** True while the frames of agents are lost. */
   isDeaf = false;
   readonly frames: AgentFrame[] = [];
@@ -157,7 +159,7 @@ export class FakeNode {
       this.process.post(HEARTBEAT_MS.watched * 1000, () => beat(atMs + HEARTBEAT_MS.watched));
     };
     if (this.hasHeartbeats) {
-      send({ kind: "revision", latest: LATEST_REVISION });
+      send({ kind: "revision", latest: this.revision });
       beat(HEARTBEAT_MS.watched);
     }
     report();

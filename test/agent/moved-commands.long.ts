@@ -26,7 +26,7 @@ function resend(
       ...OPEN,
       id,
       resentThrough: data.bytes.length,
-      history: { tiedThrough: 0, waitedMs: 0, attempt: 1, ...history },
+      history: { tiedThrough: 0, waitedMs: 0, attempt: 1, noBarrierThrough: 0, ...history },
     },
     { ...data, stamp: data.stamp - ageMs },
   );
@@ -117,6 +117,21 @@ suite("commands on a moved stream", (test) => {
 
     assert.match(link.text, /^-WRONGPASS.*\r\n$/);
     assert.ok(link.isStreamClosed);
+  });
+
+  test("[S1] commands stay resent behind a login that a node of revision 2 may have passed", () => {
+    // An agent of revision 2 cannot tell.
+    for (const history of [{ noBarrierThrough: 100 }, { noBarrierThrough: undefined }]) {
+      const node = new TestNode();
+      const accepted = resend(node, ["AUTH default any", "INCR k"], history);
+      const rejected = resend(node, ["AUTH ann wrong", "INCR k"], history);
+      const exec = resend(node, ["MULTI", "CONFIG SET timeout 77", "EXEC"], history);
+
+      assert.is(accepted.text, "+OK\r\n:1\r\n");
+      assert.not.ok(accepted.outputs.some(({ endsWait }) => endsWait));
+      assert.ok(rejected.isStreamClosed);
+      assert.match(exec.text, /-UNKNOWN.*\r\n$/);
+    }
   });
 
   test("[S1] the resent commands behind a rejected MULTI return UNKNOWN, and the connection continues", () => {

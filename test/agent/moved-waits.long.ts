@@ -12,7 +12,12 @@ const LEAVE = { kind: "leave", handle: 1 } as const;
 const END = { kind: "end", handle: 1 } as const;
 const REVISION = { kind: "revision", latest: LATEST_REVISION } as const;
 
-const historyOf = (attempt: number, waitedMs = 0) => ({ tiedThrough: 0, waitedMs, attempt });
+const historyOf = (attempt: number, waitedMs = 0) => ({
+  tiedThrough: 0,
+  waitedMs,
+  attempt,
+  noBarrierThrough: 0,
+});
 
 const stampOf = (node: TestNode): number => new TestLink(node).data().stamp;
 

@@ -25,6 +25,7 @@ export class StreamTies {
   /** False for an agent before 0.13.0, whose commands start at once. */
   readonly #isSupported: boolean;
   readonly #startedThrough: number;
+  readonly #noBarrierThrough: number;
   #asked: {
     readonly connection: Connection;
     readonly offset: number;
@@ -37,6 +38,7 @@ export class StreamTies {
     this.#clock = clock;
     this.#isSupported = frame.history !== undefined;
     this.#startedThrough = frame.history?.tiedThrough ?? frame.resentThrough;
+    this.#noBarrierThrough = frame.history?.noBarrierThrough ?? frame.resentThrough;
   }
 
   /** True if another node may have started the command that ends at `offset` without a name. */
@@ -46,7 +48,7 @@ export class StreamTies {
 
   /** True if the agent, and each earlier node that has received the command at `offset`, knows ties and [S10]. */
   isSupportedAt(offset: number): boolean {
-    return this.#isSupported && !this.mayHaveStarted(offset);
+    return this.#isSupported && !this.mayHaveStarted(offset) && offset > this.#noBarrierThrough;
   }
 
   /** Starts an EXEC. It keeps its name, so a node failure leaves only its commands without a receipt in doubt. */
@@ -54,7 +56,9 @@ export class StreamTies {
     const { transaction } = connection.session;
     if (!transaction?.commands.some((args) => lacksReceipt(lookup(args)?.spec ?? null, args)))
       return start();
-    if (!this.mayHaveStarted(offset)) return this.whenTied(connection, offset, start);
+    // The nodes that lack the barrier behind logins do not tie an EXEC either.
+    if (!this.mayHaveStarted(offset) && offset > this.#noBarrierThrough)
+      return this.whenTied(connection, offset, start);
     transaction.repeatError = NOT_RESENT;
     start();
   }
