@@ -70,14 +70,20 @@ export class LockCleanups {
     return this.#pending.size >= LOCK_CLEANUPS_MAX;
   }
 
+  has(kind: Operation["kind"]): boolean {
+    return [...this.#pending.values()].some(({ operation }) => operation.kind === kind);
+  }
+
   /** Sends `operation` to the group, and retries until it is applied. */
   send(group: GroupId, operation: Operation, options: CleanupOptions): void {
     const { done, behind, prepare, delayTicks = 0, anchor, name, atMostOnce = false } = options;
     if (name !== undefined && this.#pending.has(name)) return;
     const remaining = [...(options.otherAnchors ?? [])];
-    const end = (): void => {
+    const end = (reply?: Reply): void => {
       this.#pending.delete(name ?? cleanup);
       for (const task of cleanup.after) task();
+      // `done` may add a cleanup, for which a stopping node must wait too.
+      if (reply !== undefined) done?.(reply);
       if (this.#pending.size === 0) this.#onIdle();
     };
     const send = (): void => {
@@ -92,8 +98,7 @@ export class LockCleanups {
           send();
           return;
         }
-        end();
-        done?.(reply);
+        end(reply);
       } else if (cleanup.cancelled) end();
       else this.#later(Math.ceil(this.#context.requestTicks / 10), send);
     };

@@ -25,6 +25,9 @@ const KEEP_CHANGES_MS: Millis = 60_000;
 /** The longest time that a shutdown waits for the ends of its sessions to be applied. */
 const STOP_MS: Millis = 2_000;
 
+/** The longer limit while a wait may have to be undone. No other node would return its element or lock. */
+const STOP_WITH_UNDO_MS: Millis = 5_000;
+
 export class LockService {
   readonly sessions: LockSessions;
   readonly blocked: BlockedTable<LockRequest>;
@@ -34,7 +37,7 @@ export class LockService {
   readonly #staleness: StalenessGuard;
   readonly #nxOrphans: NxOrphans;
   readonly #changes = new Map<GroupId, LockChanges>();
-  #stopping: { readonly done: () => void; readonly endsTick: number } | null = null;
+  #stopping: { readonly done: () => void; readonly sinceTick: number } | null = null;
 
   constructor(context: NodeContext) {
     this.context = context;
@@ -104,7 +107,12 @@ export class LockService {
 
   /** Completes a {@link stop} whose time is up. Called once per tick. */
   expireStop(): void {
-    if (this.#stopping !== null && this.context.tick >= this.#stopping.endsTick) this.#stopped();
+    if (this.#stopping === null) return;
+    const { tick, timings } = this.context;
+    const waitedMs = (tick - this.#stopping.sinceTick) * timings.tickMs;
+    if (waitedMs < STOP_MS) return;
+    if (waitedMs < STOP_WITH_UNDO_MS && this.cleanups.has("wait-undo")) this.blocked.dismissWaits();
+    else this.#stopped();
   }
 
   /**
@@ -112,11 +120,10 @@ export class LockService {
    * writes until then.
    */
   stop(done: () => void): void {
-    const { tick, timings } = this.context;
     this.blocked.stop();
     this.sessions.endAll();
     // Set this last. Otherwise the shutdown could finish early, when no cleanup is pending between two sessions.
-    this.#stopping = { done, endsTick: tick + Math.ceil(STOP_MS / timings.tickMs) };
+    this.#stopping = { done, sinceTick: this.context.tick };
     if (this.cleanups.size === 0) this.#stopped();
   }
 

@@ -12,7 +12,7 @@ import type { LockSession } from "./lock-session.ts";
 import type { NodeContext } from "./node-context.ts";
 import { NO_GROUP } from "./routes.ts";
 
-/** A stopping node waits 2 s for its cleanups, and needs the rest of that time to undo the pop. */
+/** Twice this time, and the undo, must fit into the 5 s for which a stopping node waits. */
 const TAKEOVER_MS: Millis = 1_500;
 
 /** An element whose key expires must return in time to wake another waiter. The signal of python-redis-lock lasts 1 s. */
