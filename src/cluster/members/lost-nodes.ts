@@ -8,15 +8,17 @@
  *
  * The timeout is counted in ticks, so a node that resumes after a pause does not take all other nodes for failed.
  */
-import type { GroupId, NodeId } from "../../base/ids.ts";
-import { WAIT_MOVE_GRACE_MS } from "../../base/limits.ts";
+import type { GroupId, Millis, NodeId } from "../../base/ids.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
-import type { NodeBoot } from "../../machine/locks/lock-records.ts";
 import type { SessionView } from "../../machine/locks/lock-views.ts";
 import { isStreamSession } from "../../machine/locks/stream-session.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import type { LockCleanups } from "../../router/lock-cleanups.ts";
+import { READ_VERSION } from "../../router/lock-version.ts";
 import { isFormerMember } from "./roster-policy.ts";
+
+/** The time that resent waits need to reach a new leader. Meanwhile, a pop whose client has gone can take an element. */
+const TAKEOVER_MS: Millis = 200;
 
 export class LostNodes {
   readonly #context: NodeContext;
@@ -27,8 +29,6 @@ export class LostNodes {
   readonly #leaderSinceTick = new Map<GroupId, number>();
   /** The tick at which a quarantined replica was first seen to have sessions, by group, node and boot. */
   readonly #quarantinedTick = new Map<string, number>();
-  /** For each node, the latest boot that has left sessions behind, and the tick at which this was detected. */
-  readonly #losses = new Map<NodeId, { readonly boot: number; readonly tick: number }>();
 
   constructor(context: NodeContext, cleanups: LockCleanups) {
     this.#context = context;
@@ -52,8 +52,10 @@ export class LostNodes {
       else if (!this.#leaderSinceTick.has(group.id)) this.#leaderSinceTick.set(group.id, tick);
       const sessions = group.hosted?.queries.sessions(0) ?? [];
       for (const [node, boot] of this.#lostBoots(group.id, sessions)) {
-        if (!this.#awaitsTakeovers(group.id, { node, boot }, sessions))
-          this.#endSessions(group.id, node, boot);
+        const hasStreams = sessions.some(
+          (one) => one.node === node && isStreamSession(one.session),
+        );
+        this.#endSessions(group.id, node, boot, hasStreams);
       }
     }
   }
@@ -74,23 +76,6 @@ export class LostNodes {
       }
     }
     return lost;
-  }
-
-  /** A node can restart before the waits of its agents have moved. Elements would skip a pop whose session is ending. */
-  #awaitsTakeovers(
-    group: GroupId,
-    { node, boot }: NodeBoot,
-    sessions: readonly SessionView[],
-  ): boolean {
-    const { self, tick, timings } = this.#context;
-    if (node !== self && this.#isLost(group, node, boot)) return false;
-    const known = this.#losses.get(node);
-    const loss = known !== undefined && known.boot >= boot ? known : { boot, tick };
-    this.#losses.set(node, loss);
-    return (
-      (tick - loss.tick) * timings.tickMs < WAIT_MOVE_GRACE_MS &&
-      sessions.some((one) => one.node === node && one.boot <= boot && isStreamSession(one.session))
-    );
   }
 
   #hasRestarted(group: GroupId, node: NodeId, sinceBoot: number): boolean {
@@ -122,9 +107,16 @@ export class LostNodes {
     return since;
   }
 
-  #endSessions(group: GroupId, node: NodeId, boot: number): void {
-    const graceMs = this.#context.timings.sessionGraceMs;
+  #endSessions(group: GroupId, node: NodeId, boot: number, hasStreams: boolean): void {
+    const { scheduler, timings } = this.#context;
+    const graceMs = timings.sessionGraceMs;
     const name = `lost ${group} ${node} ${boot}`;
-    this.#cleanups.send(group, { kind: "lock-node-lost", node, boot, graceMs }, { name });
+    // A node can restart during an election, before its waits have moved. Elements skip a pop whose session is ending.
+    const afterTakeovers = (send: () => void): void => {
+      const resolve = (): void => void scheduler.after(TAKEOVER_MS, send);
+      this.#context.group(group).read(READ_VERSION, { resolve });
+    };
+    const prepare = hasStreams ? afterTakeovers : undefined;
+    this.#cleanups.send(group, { kind: "lock-node-lost", node, boot, graceMs }, { name, prepare });
   }
 }
