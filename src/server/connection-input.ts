@@ -439,7 +439,9 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
   #applyBackPressure(): void {
     if (this.#lifecycle.isClosed) return;
     this.pausedBy |= PAUSE.backPressure;
-    const isOwed = this.#output.unsentBytes() >= OUTPUT_PAUSE_BYTES;
+    // A stream may be waiting for its agent to receive an earlier reply [S10].
+    const isStreamFull = this.#owner.stream !== null && this.#socket.writableLength > 0;
+    const isOwed = isStreamFull || this.#output.unsentBytes() >= OUTPUT_PAUSE_BYTES;
     if (isOwed) this.#socket.resume();
     else this.#socket.pause();
     const held = this.#decoder.bufferedBytes + this.#heldChunks * CHUNK_OVERHEAD_BYTES;
