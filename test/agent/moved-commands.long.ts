@@ -137,13 +137,49 @@ suite("commands on a moved stream", (test) => {
   test("[S1] the resent commands behind a rejected MULTI return UNKNOWN, and the connection continues", () => {
     const rejected = ["MULTI now", "SELECT 0", "INCR k", "EXEC"];
     const link = resend(new TestNode(), [...rejected, "MULTI", "INCR k"]);
-    link.send(link.data("INCR k", "EXEC", "INCR k"));
+    link.send({ ...link.data("INCR k", "EXEC", "INCR k"), answered: link.resumed().answered });
 
     assert.is(
       link.text.replace(/( .*)?\r\n/g, " "),
       "-ERR +OK -UNKNOWN -UNKNOWN +OK -UNKNOWN +QUEUED -EXECABORT :1 ",
     );
     assert.ok(link.outputs.at(-1)?.isResumable);
+  });
+
+  test("[S1] new commands do not run either until the agent has the rejection of a resent MULTI", () => {
+    const node = new TestNode();
+    const link = resend(node, ["MULTI now", "INCR k"]);
+    link.send(link.data("INCR k"));
+
+    assert.match(link.text, /^-ERR.*\r\n(-UNKNOWN.*\r\n){2}$/);
+    assert.is(node.run("EXISTS k").text, ":0\r\n");
+  });
+
+  test("[S10] the barrier follows a transaction with a login or SELECT, and no later one", () => {
+    for (const queued of ["AUTH ann wrong", "SELECT 1", "SELECT"]) {
+      const link = resend(new TestNode(), ["MULTI", queued, "EXEC", "MULTI", "EXEC", "INCR k"]);
+      assert.not.match(link.text, "*0", queued);
+
+      link.confirm();
+      assert.match(link.text, /\*0\r\n:1\r\n$/, queued);
+    }
+  });
+
+  test("[S10] the barrier follows a login that was the last command on a node of revision 2", () => {
+    const link = resend(new TestNode(), ["AUTH ann wrong"], { noBarrierThrough: undefined });
+    link.send(link.data("INCR k"));
+
+    assert.match(link.text, /^-WRONGPASS.*\r\n$/);
+  });
+
+  test("[S10] a client can write a long pipeline behind the barrier before it reads a reply", () => {
+    const node = new TestNode();
+    node.run(`SET v ${"x".repeat(25_000)}`);
+    const link = resend(node, [...Array<string>(28).fill("GET v"), "AUTH default any"]);
+    for (let count = 0; count < 100; count += 1) link.send(link.data(`ECHO ${"y".repeat(20_000)}`));
+
+    const credits = link.frames.map((frame) => (frame.kind === "credit" ? frame.bytes : 0));
+    assert.ok(credits.reduce((sum, bytes) => sum + bytes) > 1_900_000);
   });
 
   test("[S1] a resent write behind a SELECT that is now denied does not run in another database", () => {

@@ -46,9 +46,9 @@ export class StreamTies {
     return offset <= this.#startedThrough;
   }
 
-  /** True if the agent, and each earlier node that has received the command at `offset`, knows ties and [S10]. */
+  /** True if the agent, and each earlier node that has received commands behind `offset`, knows ties and [S10]. */
   isSupportedAt(offset: number): boolean {
-    return this.#isSupported && !this.mayHaveStarted(offset) && offset > this.#noBarrierThrough;
+    return this.#isSupported && offset >= Math.max(this.#startedThrough, this.#noBarrierThrough);
   }
 
   /** Starts an EXEC. It keeps its name, so a node failure leaves only its commands without a receipt in doubt. */

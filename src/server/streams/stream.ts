@@ -90,6 +90,10 @@ export class Stream implements ConnectionStream {
   #unnamedThrough = 0;
   /** The commands up to here follow a rejected MULTI or SELECT, which an earlier node may have accepted. */
   #doubtedThrough = 0;
+  /** The end of the last such rejection. Until the agent has it, a later node may accept that command too. */
+  #rejectedThrough = 0;
+  /** True if the open transaction includes a login or SELECT, so that its EXEC needs a barrier. */
+  #hasQueuedRedirect = false;
   #isPinned = false;
   #isInTransaction: boolean;
   #isResumableSent = true;
@@ -246,6 +250,7 @@ export class Stream implements ConnectionStream {
       this.current = { ...this.current, offset, isReplayed: false, command: null, kind: "plain" };
       return connection.reply(this.#loginError, args);
     }
+    if (this.#delivered < this.#rejectedThrough) this.#doubt(offset);
     const command = lookup(args);
     const kind = moveKindOf(command, args, session);
     const isReplayed = offset <= this.#opened.answered;
@@ -275,6 +280,7 @@ export class Stream implements ConnectionStream {
     this.#previous = this.current.offset;
     this.current = { stream: this, name, offset, isReplayed, command, kind };
     if (isResent && isNamed) this.#deadline?.start(connection, stamp);
+    if (session.transaction !== null && redirects(command)) this.#hasQueuedRedirect = true;
     if (offset <= this.#doubtedThrough && (kind !== "setting" || command?.mayWrite === true)) {
       connection.inTurn(() => {
         refuse(session, command?.spec.name ?? "", errors.NOT_RESENT);
@@ -290,9 +296,10 @@ export class Stream implements ConnectionStream {
   #runSetting(args: readonly string[], connection: Connection): void {
     const { command, offset } = this.current;
     const start = (): void => this.#host.run(args, connection);
-    if (command !== null && needsBarrier(command, args, connection))
+    const isExec = command?.spec.name === "exec";
+    if (isExec ? this.#hasQueuedRedirect : needsBarrier(command, args, connection))
       this.#raiseBarrier(this.current);
-    if (command?.spec.name === "exec") this.ties.startExec(connection, offset, start);
+    if (isExec) this.ties.startExec(connection, offset, start);
     else start();
   }
 
@@ -305,12 +312,18 @@ export class Stream implements ConnectionStream {
   #settingRejected(connection: Connection, rejected: StreamCommand): void {
     const { command, offset } = rejected;
     const { resentThrough } = this.#opened;
-    if (!hasTrait(command?.spec ?? {}, "redirects") || this.#isInTransaction) return;
-    if (offset === this.#waits.barrier || offset <= this.#doubtedThrough) return;
-    if (offset >= resentThrough) return this.#raiseBarrier(rejected);
-    if (!this.ties.isSupportedAt(offset)) return connection.end();
-    this.#doubtedThrough = resentThrough;
-    this.#unnamedThrough = Math.max(this.#unnamedThrough, resentThrough);
+    if (!redirects(command) || this.#isInTransaction || offset === this.#waits.barrier) return;
+    if (offset > this.#doubtedThrough) {
+      if (offset >= resentThrough) return this.#raiseBarrier(rejected);
+      if (!this.ties.isSupportedAt(offset)) return connection.end();
+    }
+    this.#rejectedThrough = offset;
+    this.#doubt(resentThrough);
+  }
+
+  #doubt(through: number): void {
+    this.#doubtedThrough = Math.max(this.#doubtedThrough, through);
+    this.#unnamedThrough = Math.max(this.#unnamedThrough, through);
   }
 
   /** Runs the current command, which only one node may ever start [S8]. */
@@ -500,6 +513,7 @@ export class Stream implements ConnectionStream {
     // A resumed transaction is queued again, so the state stays the one before MULTI.
     this.#isInTransaction = session.transaction !== null;
     if (this.#isInTransaction) return;
+    this.#hasQueuedRedirect = false;
     if (command?.spec.name === "reset") this.#resetLogin(connection);
     const wasSubscriber = this.#settings.messages !== null;
     this.#settings.record(connection);
@@ -523,12 +537,16 @@ export class Stream implements ConnectionStream {
 
 /** MULTI and a valid SELECT are too frequent in pipelines to cost a round trip, and are rarely rejected. */
 function needsBarrier(
-  { spec }: Command,
+  command: Command | null,
   args: readonly string[],
   { session }: Connection,
 ): boolean {
-  if (spec.name === "select") return !isValidSelect(args, session);
-  return spec.name !== "multi" && hasTrait(spec, "redirects");
+  if (command?.spec.name === "select") return !isValidSelect(args, session);
+  return command?.spec.name !== "multi" && redirects(command);
+}
+
+function redirects(command: Command | null): boolean {
+  return command !== null && hasTrait(command.spec, "redirects");
 }
 
 function isWait(kind: MoveKind): boolean {
