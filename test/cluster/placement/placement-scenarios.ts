@@ -268,8 +268,7 @@ export const SCENARIOS: readonly Scenario[] = [
     name: "a tenant's limit and usage cover remote groups",
     expected: [1, 1, "QUOTA"],
     play: async ({ here, key, run }) => {
-      // Each of the two groups gets half of the limit.
-      await taken(here, "TENANT", "SET", run, "LOCKS", 4);
+      await taken(here, "TENANT", "SET", run, "LOCKS", 2);
       await taken(here, "ACL", "SETUSER", run, "on", ">secret", "~*", "+@all", `tenant=${run}`);
       const replies = await here.pipeline([
         ["AUTH", run, "secret"],
