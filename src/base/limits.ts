@@ -784,7 +784,7 @@ export const RECEIPT_KEPT_MS = 30_000;
 /** Size of a reply that a receipt stores. A resent command with a larger reply learns only that it has run. */
 export const RECEIPT_REPLY_BYTES_MAX = 4 * 1024;
 
-/** The same for a blocking pop or a lock request. A popped element cannot be read again. */
+/** Size of the stored reply to a blocking pop or lock request. A popped element cannot be read again. */
 export const RECEIPT_WAIT_REPLY_BYTES_MAX = 64 * 1024;
 
 /**
@@ -1157,14 +1157,14 @@ export const REPLY_BYTES_MAX = 64 * 1024 * 1024;
 export const CONNECTION_INPUT_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
- * Replies that wait for one connection. At the limit, the connection is closed to free memory.
+ * Unsent replies of one connection. At the limit, the connection is closed to free memory.
  *
  * Replies that share memory with the keys do not count.
  */
 export const CONNECTION_REPLY_BYTES_MAX = 256 * 1024 * 1024;
 
 /**
- * Replies that wait for all connections. At the limit, the client with the most is disconnected. On small nodes, the
+ * Unsent replies of all connections. At the limit, the client with the most is disconnected. On small nodes, the
  * limit is a quarter of the node's memory.
  */
 export const CLIENTS_REPLY_BYTES_MAX = 1024 * 1024 * 1024;
