@@ -97,7 +97,7 @@ export interface StreamHistory {
   /** How often the stream has been opened before. It orders the copies of a wait [S9]. */
   readonly attempt: number;
   /** A node without the barrier behind logins [S10] may have run the commands up to here. Absent before revision 3. */
-  readonly noBarrierThrough?: number;
+  readonly noBarrierThrough?: number | undefined;
 }
 
 /** Follows an `out` frame that ends a wait, and replaces the stamps of the input behind that wait [S10]. */

@@ -32,7 +32,7 @@ function queuedPop(role: "leader" | "follower" = "follower") {
     { context: { name }, resolve: () => undefined },
   );
   world.pass(20);
-  assert.ok(pop.isQueued);
+  assert.ok(pop !== null && pop.isQueued);
   return {
     ...{ world, node, pop },
     push: () => send("rpush", "l", "x"),
