@@ -781,22 +781,22 @@ export const SEQUENCE_TOMBSTONES_MEMORY_SHARE = 1 / 16;
  */
 export const RECEIPT_KEPT_MS = 30_000;
 
-/** Size of a reply that a receipt stores. A resent command with a larger reply learns only that it has run. */
+/** Size of a reply that a receipt stores. If the reply is larger, a resent command returns `UNKNOWN`. */
 export const RECEIPT_REPLY_BYTES_MAX = 4 * 1024;
 
 /** Size of the stored reply to a blocking pop or lock request. A popped element cannot be read again. */
 export const RECEIPT_WAIT_REPLY_BYTES_MAX = 64 * 1024;
 
 /**
- * Memory for receipts, per group. They also use at most a sixteenth of the group's memory limit, in addition to it. At
- * the limit, the users with the most lose their oldest.
+ * Memory for receipts, per group. It is also limited to a sixteenth of the group's memory limit, and does not count
+ * against it. At the limit, the oldest receipts of the heaviest users are evicted.
  */
 export const RECEIPTS_BYTES_MAX = 64 * 1024 * 1024;
 
 /** The share of a group's memory that caps {@link RECEIPTS_BYTES_MAX}. */
 export const RECEIPTS_MEMORY_SHARE = 1 / 16;
 
-/** How long a wait keeps its queue position after its agent disconnects. Later waiters for the lock stay blocked. */
+/** How long a waiter keeps its queue position after its agent disconnects. Later waiters for the lock stay blocked. */
 export const WAIT_MOVE_GRACE_MS = 2_000;
 
 /** Memory overhead that is counted for each receipt. */
@@ -1344,7 +1344,7 @@ export const STREAM_KEPT_BYTES_MAX = 4 * 1024 * 1024;
 /** Unanswered input that an agent keeps for all connections. Above it, a connection may keep only 256 KB. */
 export const AGENT_KEPT_BYTES_MAX = 64 * 1024 * 1024;
 
-/** Large replies that an agent collects for all connections. Above it, a connection cannot move in the middle of one. */
+/** Memory for partly received replies in an agent. Above it, a connection cannot move during a large reply. */
 export const AGENT_OUTPUT_BYTES_MAX = 32 * 1024 * 1024;
 
 /** How long a node keeps the messages of scripts. It replays them to subscribers whose agent has moved. */

@@ -48,7 +48,7 @@ export const getexSpec = {
   flags: ["write", "fast"],
   keySpecs: [keyAt(1, ["RW", "access", "update"], "RW and update because it changes the lease")],
   group: "string",
-  summary: "Returns the string of a key and changes its lease",
+  summary: "Returns the value of a key and changes its lease",
   since: "6.2.0",
   complexity: "O(1)",
   arguments: [

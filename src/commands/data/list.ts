@@ -393,7 +393,7 @@ export const listSpecs: readonly CommandSpec[] = [
     arity: 4,
     flags: ["readonly"],
     keySpecs: [keyAt(1, ["RO", "access"])],
-    summary: "Returns a part of a list",
+    summary: "Returns the elements of a list between two indexes",
     arguments: [KEY, START, STOP],
     run: range,
   },

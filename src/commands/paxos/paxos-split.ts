@@ -74,7 +74,7 @@ export const splitSpec = adminCommand({
   complexity: "O(N) in the number of client connections",
   level: FEATURES.split,
   summary:
-    "Splits the cluster in two. START prepares the nodes and tenants that leave, CHECK reports on such a split without starting it, COMMIT passes the point of no return, and CANCEL gives up before that. Afterwards, ABANDON removes a leaving node that is lost for good, even if that loses the leaving tenants. Without arguments, returns the progress and the connections on the wrong side",
+    "Splits the cluster in two. START prepares the nodes and tenants that leave, CHECK reports on such a split without starting it, COMMIT makes it irreversible, and CANCEL aborts an uncommitted split. After COMMIT, ABANDON removes a leaving node that is lost for good, even if that loses the leaving tenants. Without arguments, returns the progress and the connections on the wrong side",
   arguments: [
     oneOf(
       "step",

@@ -61,7 +61,7 @@ export const stepLimitSpec: AdminSpec = {
   complexity: "O(N) in the number of groups",
   level: FEATURES.stepLimit,
   summary:
-    "Sets the steps that a script or transaction may take, including its commands. Without an argument, returns the limit",
+    "Sets the step limit of scripts and transactions, including their commands. Without an argument, returns the limit",
   arguments: [{ name: "steps", type: "integer", optional: true }],
   isAudited: hasArguments,
   run,

@@ -83,7 +83,7 @@ export const serverStateSpecs: readonly CommandSpec[] = [
     allowed: ["tenant", "no-majority"],
     flags: ["loading", "stale", "fast"],
     tips: ["nondeterministic_output"],
-    summary: "Returns the wall clock: seconds and microseconds",
+    summary: "Returns the node's Unix time in seconds and microseconds",
     since: "2.6.0",
     plan: (_args, _session, server) => planTime(server),
     script: () => ({ kind: "time" }),
