@@ -37,6 +37,12 @@ function queuedPop(role: "leader" | "follower" = "follower") {
     ...{ world, node, pop },
     push: () => send("rpush", "l", "x"),
     length: () => world.answered(send("llen", "l")),
+    isActive: () =>
+      world
+        .leader(0)
+        .group(0)
+        .queries.sessions(0)
+        .some(({ endsMs }) => endsMs === 0),
     stop: () => core.locks.stop(() => core.stop(() => node.kill())),
   };
 }
@@ -74,20 +80,24 @@ suite("unclaimed pops", (test) => {
     assert.is(length(), 1);
   });
 
+  test("the sessions of a silent node end without a delay, in which it could open new ones", () => {
+    const { world, node, isActive } = queuedPop();
+    const isDecided = () => world.leader(0).core?.locks.cleanups.has("lock-node-lost") === true;
+    world.cut(node.id);
+    world.until("the node counts as lost", () => isDecided() || !isActive());
+    world.pass(50);
+
+    assert.not.ok(isActive());
+  });
+
   test("a node that restarts during an election leaves time for a takeover after it", () => {
-    const { world, node } = queuedPop("leader");
+    const { world, node, isActive } = queuedPop("leader");
     for (const { id } of world.nodes) world.cut(id);
     node.kill();
     node.start();
     world.pass(2_000);
     world.heal();
     world.until("there is a leader", () => world.allLed());
-    const isActive = () =>
-      world
-        .leader(0)
-        .group(0)
-        .queries.sessions(0)
-        .some(({ endsMs }) => endsMs === 0);
     world.pass(150);
 
     assert.ok(isActive());

@@ -41,7 +41,7 @@ export class LostNodes {
 
   /** Ends the sessions of lost nodes. Call this several times per session timeout. */
   run(): void {
-    const { tick, groups, catalog } = this.#context;
+    const { self, tick, groups, catalog } = this.#context;
     // A removed node is cut off before it learns of its removal and exits. Until then, its clients stay connected and
     // rely on their bound locks, so its timeout starts only when the removal is recorded.
     for (const [node, { isRemoved }] of catalog.roster.directories) {
@@ -55,7 +55,9 @@ export class LostNodes {
         const hasStreams = sessions.some(
           (one) => one.node === node && isStreamSession(one.session),
         );
-        this.#endSessions(group.id, node, boot, hasStreams);
+        // A node that is only silent could return and open new sessions during a delay.
+        const hasEnded = node === self || this.#hasRestarted(group.id, node, boot);
+        this.#endSessions(group.id, node, boot, hasStreams && hasEnded);
       }
     }
   }
@@ -107,7 +109,7 @@ export class LostNodes {
     return since;
   }
 
-  #endSessions(group: GroupId, node: NodeId, boot: number, hasStreams: boolean): void {
+  #endSessions(group: GroupId, node: NodeId, boot: number, isDelayed: boolean): void {
     const { scheduler, timings } = this.#context;
     const graceMs = timings.sessionGraceMs;
     const name = `lost ${group} ${node} ${boot}`;
@@ -116,7 +118,7 @@ export class LostNodes {
       const resolve = (): void => void scheduler.after(TAKEOVER_MS, send);
       this.#context.group(group).read(READ_VERSION, { resolve });
     };
-    const prepare = hasStreams ? afterTakeovers : undefined;
+    const prepare = isDelayed ? afterTakeovers : undefined;
     this.#cleanups.send(group, { kind: "lock-node-lost", node, boot, graceMs }, { name, prepare });
   }
 }
