@@ -155,6 +155,17 @@ suite("commands on a moved stream", (test) => {
     assert.is(node.run("EXISTS k").text, ":0\r\n");
   });
 
+  test("[S10] nothing runs behind a doubted login or wait until the agent has its reply", () => {
+    for (const command of ["AUTH default any", "BLPOP l 0"]) {
+      const link = resend(new TestNode(), ["MULTI now", "PING"]);
+      const { answered } = link.resumed();
+      link.send(link.data(command), { ...link.data("INCR k"), answered });
+      link.send({ ...link.data("INCR k"), answered: link.resumed().answered });
+
+      assert.match(link.text, /-UNKNOWN.*\r\n:1\r\n$/, command);
+    }
+  });
+
   test("[S10] the barrier follows a transaction with a login or SELECT, and no later one", () => {
     for (const queued of ["AUTH ann wrong", "SELECT 1", "SELECT"]) {
       const link = resend(new TestNode(), ["MULTI", queued, "EXEC", "MULTI", "EXEC", "INCR k"]);

@@ -90,7 +90,7 @@ export class Stream implements ConnectionStream {
   #unnamedThrough = 0;
   /** The commands up to here follow a rejected MULTI or SELECT, which an earlier node may have accepted. */
   #doubtedThrough = 0;
-  /** The end of the last such rejection. Until the agent has it, a later node may accept that command too. */
+  /** New commands are doubted too until the agent has the replies up to here, which a later node could give differently. */
   #rejectedThrough = 0;
   /** True if the open transaction includes a login or SELECT, so that its EXEC needs a barrier. */
   #hasQueuedRedirect = false;
@@ -277,6 +277,9 @@ export class Stream implements ConnectionStream {
     if (isNamedWait) Object.assign(name, { attempt });
     // This must not depend on the reply, because another node may accept a command that this one rejects.
     if (isNamedWait && kind !== "acquiring") this.#waits.barrier = offset;
+    // A doubted command gets no barrier here, but the next node would rely on one.
+    if (offset <= this.#doubtedThrough && this.#needsBarrier(command, kind, args, connection))
+      this.#rejectedThrough = offset;
     this.#previous = this.current.offset;
     this.current = { stream: this, name, offset, isReplayed, command, kind };
     if (isResent && isNamed) this.#deadline?.start(connection, stamp);
@@ -296,11 +299,22 @@ export class Stream implements ConnectionStream {
   #runSetting(args: readonly string[], connection: Connection): void {
     const { command, offset } = this.current;
     const start = (): void => this.#host.run(args, connection);
-    const isExec = command?.spec.name === "exec";
-    if (isExec ? this.#hasQueuedRedirect : needsBarrier(command, args, connection))
-      this.#raiseBarrier(this.current);
-    if (isExec) this.ties.startExec(connection, offset, start);
+    if (this.#needsBarrier(command, "setting", args, connection)) this.#raiseBarrier(this.current);
+    if (command?.spec.name === "exec") this.ties.startExec(connection, offset, start);
     else start();
+  }
+
+  /** MULTI and a valid SELECT are too frequent in pipelines to cost a round trip, and are rarely rejected. */
+  #needsBarrier(
+    command: Command | null,
+    kind: MoveKind,
+    args: readonly string[],
+    { session }: Connection,
+  ): boolean {
+    if (kind !== "setting") return isWait(kind) && kind !== "acquiring";
+    if (command?.spec.name === "exec") return this.#hasQueuedRedirect;
+    if (command?.spec.name === "select") return !isValidSelect(args, session);
+    return command?.spec.name !== "multi" && redirects(command);
   }
 
   /** [S10] Holds back the later commands until the agent has this one's reply. They must not have run anywhere. */
@@ -317,7 +331,7 @@ export class Stream implements ConnectionStream {
       if (offset >= resentThrough) return this.#raiseBarrier(rejected);
       if (!this.ties.isSupportedAt(offset)) return connection.end();
     }
-    this.#rejectedThrough = offset;
+    this.#rejectedThrough = Math.max(this.#rejectedThrough, offset);
     this.#doubt(resentThrough);
   }
 
@@ -533,16 +547,6 @@ export class Stream implements ConnectionStream {
     });
     this.#host.scheduler.defer(() => connection.release());
   }
-}
-
-/** MULTI and a valid SELECT are too frequent in pipelines to cost a round trip, and are rarely rejected. */
-function needsBarrier(
-  command: Command | null,
-  args: readonly string[],
-  { session }: Connection,
-): boolean {
-  if (command?.spec.name === "select") return !isValidSelect(args, session);
-  return command?.spec.name !== "multi" && redirects(command);
 }
 
 function redirects(command: Command | null): boolean {
