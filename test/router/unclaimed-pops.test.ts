@@ -1,6 +1,5 @@
 /** Blocking pops of an agent whose node stops or restarts, and which no other node takes over. */
 import * as assert from "uvu/assert";
-import { present } from "../../src/base/assert.ts";
 import { streamSessionId } from "../../src/machine/locks/stream-session.ts";
 import { LockSession } from "../../src/router/lock-session.ts";
 import { ClusterWorld } from "../replica/cluster-world.ts";
@@ -15,7 +14,7 @@ function queuedPop(role: "leader" | "follower" = "follower") {
   world.answered(send("del", "l"));
   world.pass(3_000);
   const node = world[role](0);
-  const core = present(node.core, "the node runs");
+  const { core } = node;
   const name = {
     ...{ user: "default", stream: STREAM, offset: 10, stamp: world.clock.wallMs() },
     ...{ isResent: false, releaseAfter: 0, releaseThrough: 0, attempt: 0 },
@@ -82,7 +81,7 @@ suite("unclaimed pops", (test) => {
 
   test("the sessions of a silent node end without a delay, in which it could open new ones", () => {
     const { world, node, isActive } = queuedPop();
-    const isDecided = () => world.leader(0).core?.locks.cleanups.has("lock-node-lost") === true;
+    const isDecided = () => world.leader(0).core.locks.cleanups.has("lock-node-lost");
     world.cut(node.id);
     world.until("the node counts as lost", () => isDecided() || !isActive());
     world.pass(50);
