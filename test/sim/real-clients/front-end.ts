@@ -26,8 +26,8 @@ import type { Swarm } from "../swarm.ts";
 import { ELECTION_TICKS, tickMsOf } from "../swarm.ts";
 import type { SimSocket } from "./sim-link.ts";
 
-/** How long a stopping node waits for its clients, and for the whole shutdown. */
-const STOP_MS = { clients: 20, all: 1_000 } as const;
+/** How long a stopping node waits for its clients, and until it is killed. Undoing the wait of an agent can take 5 s. */
+const STOP_MS = { clients: 20, all: 1_000, withUndo: 6_000 } as const;
 
 const ignore = (): void => undefined;
 
@@ -182,7 +182,10 @@ export class FrontEnd implements NodeFrontEnd {
     if (core === null || !this.isServing || !this.process.running) return;
     this.#isStopping = true;
     const exit = (): void => this.process.outside(0, () => this.#node.kill());
-    this.#scheduler.after(STOP_MS.all, exit);
+    this.#scheduler.after(STOP_MS.all, () => {
+      if (!core.locks.cleanups.has("wait-undo")) exit();
+      else this.#scheduler.after(STOP_MS.withUndo - STOP_MS.all, exit);
+    });
     let stepsLeft = 2;
     const stopGroups = (): void => {
       stepsLeft -= 1;
