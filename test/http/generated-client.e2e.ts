@@ -16,7 +16,7 @@ const MODULES = fileURLToPath(new URL("../../node_modules", import.meta.url));
 const OPERATIONS =
   `acquireLock breakLock cancelTicket checkLiveness checkReadiness findLock getActivity getCluster
   getClusterTrends getCurrentUser getHistory getLayout getLock getLockOptions getMetrics getTenantTrends
-  getTenantUsage getTicket listHottestLocks listLocks listTenants releaseLock renewLock revokeLock setLockOptions`.split(
+  getTenantUsage getTicket listAgents listHottestLocks listLocks listTenants releaseLock renewLock revokeLock setLockOptions`.split(
     /\s+/,
   );
 
