@@ -11,8 +11,7 @@ export interface QuotedFigure {
 const LIMITS = "src/base/limits.ts";
 const BENCHMARKS = "docs/benchmarks.md";
 
-const THROUGHPUT = "pairs per second | 11,334 | see below | see below | 2,305 | 2,783 |";
-const REDIS = "10,635, one Redis server 23,485 and Redlock on five servers 3,287";
+const REDIS = "10,635 pairs per second, one Redis server 23,485 and Redlock on five servers 3,287";
 const FAILOVER = "83 ms | not measured | none needed | 1,913 ms | 1,463 ms |";
 
 export const QUOTED_FIGURES: readonly QuotedFigure[] = [
@@ -21,11 +20,24 @@ export const QUOTED_FIGURES: readonly QuotedFigure[] = [
     "| SET NX PX, 1 Redis, fsync always | 1,635 | 8,467 | 23,485 |",
     "| redlock, 5 Redis, fsync always | 599 | 1,700 | 3,287 |",
   ].map((source) => ({ quoted: REDIS, file: BENCHMARKS, source })),
-  {
-    quoted: THROUGHPUT,
+  ...[
+    "without TLS | 11,271 | see below | see below | 2,141 | 2,422 |",
+    "as recommended | 6,198 | not measured | not measured | 1,850 |",
+  ].map((quoted) => ({
+    quoted,
     file: BENCHMARKS,
     source:
-      "100 workers | 11,334 (99 µs, 488 MB) | 2,305 (615 µs, 285 MB) | 2,783 (552 µs, 998 MB) |",
+      "| simple lock, 100 workers | 11,271 (96 µs, 496 MB) | 2,141 (598 µs, 200 MB) | 2,422 (564 µs, 1,026 MB) | 6,198 (155 + 28 µs, 619 MB) | 1,850 (696 µs, 193 MB) |",
+  })),
+  {
+    quoted: "served 1,387 pairs",
+    file: BENCHMARKS,
+    source: "Redisson lock, 100 workers | | | | 1,387 (",
+  },
+  {
+    quoted: "in 43.0 ms, and etcd in 77.6 ms",
+    file: BENCHMARKS,
+    source: "| regions, 500 | 30.2 | 43.7; 43.0 | 42.2; 77.6 |",
   },
   ...["| Paxlock | 83 |", "| etcd | 1,913 |", "| ZooKeeper | 1,463 |"].map((source) => ({
     quoted: FAILOVER,
@@ -34,8 +46,8 @@ export const QUOTED_FIGURES: readonly QuotedFigure[] = [
   })),
   ...(
     [
-      ["0.12.0 (commit 5aeae5d7)", "--loop closed --seconds 2"],
-      ["0.9.0 (commit 779f1274)", "--system etcd --seconds 2"],
+      ["0.13.0 (commit 3a5892ee)", "--loop closed --seconds 2"],
+      ["0.13.0 (commit 3a5892ee)", "--system etcd-tls --seconds 2"],
       ["0.12.0 (commit a5c3581f)", "--part failover"],
     ] as const
   ).map(([quoted, command]) => ({
