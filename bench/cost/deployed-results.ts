@@ -43,7 +43,15 @@ export function summarizeCosts(
 
 export function deployedCostTable(costs: readonly DeployedCost[]): Table {
   return {
-    head: ["case", "pairs/s", "agents, µs", "leader, µs", "all nodes, µs", "ratio", "to row"],
+    head: [
+      "case",
+      "pairs/s",
+      "agents, µs",
+      "leader, µs",
+      "all nodes, µs",
+      "nodes' ratio",
+      "baseline row",
+    ],
     rows: costs.map(
       ({ name, pairsPerSecond, agentMicros, leaderMicros, nodeMicros, ratio, reference }) => [
         name,

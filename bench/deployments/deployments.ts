@@ -83,14 +83,19 @@ async function measureStage(
     }
   };
 
+  const warm = async (testbed: Testbed<Subject>, lock: Load["lock"]): Promise<void> => {
+    if (run.short || !takesLock(testbed.system, lock)) return;
+    if (!(await warmUp(testbed, closedLoad(lock), run)))
+      run.report.stillRising.push(`${topology}, ${testbed.system.name}, ${lock} lock`);
+  };
+
+  // Idle servers get slower again, so a warm-up directly precedes its loads, unless it must precede the delays.
+  const hasDelays = roundTripMs > 0 || fsyncMs > 0;
+  const unmeasured = new Set(loads.map(({ lock }) => lock));
   let settledMs = 0;
-  await inTurn(testbeds, "warm-up", 0, async (testbed) => {
+  await inTurn(testbeds, "start", 0, async (testbed) => {
     await testbed.startAll();
-    for (const lock of new Set(loads.map((load) => load.lock))) {
-      if (run.short || !takesLock(testbed.system, lock)) continue;
-      if (!(await warmUp(testbed, closedLoad(lock), run)))
-        run.report.stillRising.push(`${topology}, ${testbed.system.name}, ${lock} lock`);
-    }
+    if (hasDelays) for (const lock of unmeasured) await warm(testbed, lock);
     delayLinks(testbed.network, roundTripMs);
     for (const member of testbed.members) testbed.setFsync(member, fsyncMs);
     // Paxlock remembers the short round trips of the warm-up, which a real deployment would not have.
@@ -100,6 +105,12 @@ async function measureStage(
   if (!run.short) await sleep(Math.max(0, settledMs - performance.now()));
   for (const load of loads) {
     const takers = testbeds.filter(({ system }) => takesLock(system, load.lock));
+    if (!hasDelays && !run.short && unmeasured.delete(load.lock)) {
+      await inTurn(takers, "warm-up", 0, async (testbed) => warm(testbed, load.lock));
+      await inTurn(takers, "uncounted round", 0, async (testbed) => {
+        await runLoad(testbed, closedLoad(load.lock), run);
+      });
+    }
     const samples = new Map(takers.map((testbed) => [testbed, [] as Sample[]]));
     for (let round = 1; round <= run.rounds; round += 1) {
       await inTurn(takers, `${loadName(load)}, round ${round}`, round, async (testbed) => {
