@@ -1,5 +1,4 @@
 /** `paxlock import` from a real Redis. */
-// runner: release
 import { execSync } from "node:child_process";
 import { once } from "node:events";
 import { writeFile } from "node:fs/promises";

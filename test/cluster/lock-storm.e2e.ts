@@ -7,7 +7,6 @@
  * waiters delay the others by at most the session timeout. All other clients must get their lock, in the order
  * that LOCK.QUEUE showed before the first grant.
  */
-// runner: release
 // runner: timed (pauses nodes for less than the session timeout)
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";

@@ -2,7 +2,6 @@
  * Unmodified Redis lock clients share keys with clients that use LOCK.ACQUIRE, so an application can migrate
  * one process at a time.
  */
-// runner: release
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";

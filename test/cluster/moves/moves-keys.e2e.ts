@@ -1,5 +1,4 @@
 /** Commands with keys of several groups, commands over all keys during a move, and a tenant that moves. */
-// runner: release
 import { Redis } from "ioredis";
 import Redlock4 from "redlock4";
 import Redlock5 from "redlock5";

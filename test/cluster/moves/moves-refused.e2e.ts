@@ -1,5 +1,4 @@
 /** On a single node, impossible moves are rejected or fail with a reason, and lose no data. */
-// runner: release
 import * as assert from "uvu/assert";
 import { fillLocks } from "../../../bench/fill.ts";
 import { hashSlot } from "../../../src/base/hash-slot.ts";

@@ -1,5 +1,4 @@
 /** Three nodes become six and then two clusters, under unmodified lock libraries. */
-// runner: release
 // runner: timed (needs both cores)
 import { suite } from "../../support/suite.ts";
 import { pythonLoad, redlockLoad } from "../library-loads.ts";
