@@ -1,4 +1,4 @@
-/** Keeps waiters queued during a failure. The holders of fair locks release them as the failure begins. */
+/** Keeps waiters queued during a failure. The holders release their locks as the failure begins. */
 import * as assert from "uvu/assert";
 import type { Driver, Job } from "../sdk/driver.ts";
 import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
@@ -20,7 +20,6 @@ export async function withQueues<T>(
   failure: (onFault: () => void) => Promise<T>,
 ): Promise<T> {
   const queues: Job[][] = [];
-  const fairQueues: Job[][] = [];
   let blocked = 0;
   for (const language of [...FAIR, ...WOKEN]) {
     const driver = drivers.find((one) => one.language === language);
@@ -31,23 +30,20 @@ export async function withQueues<T>(
     const jobs = [holder];
     queues.push(jobs);
     await holder.until("granted");
-    if (WOKEN.includes(language)) jobs.push(start());
-    else {
-      fairQueues.push(jobs);
-      while (jobs.length <= WAITERS) {
-        jobs.push(start());
-        await untilBlocked(cluster, (blocked += 1));
-      }
+    while (jobs.length <= (FAIR.includes(language) ? WAITERS : 1)) {
+      jobs.push(start());
+      // rueidislock waits for an invalidation, without a blocked command.
+      if (language !== "rueidislock") await untilBlocked(cluster, (blocked += 1));
     }
   }
   const endings: Promise<string>[] = [];
   const result = await failure(() => {
-    for (const holder of fairQueues.flatMap((jobs) => jobs.splice(0, 1)))
+    for (const holder of queues.flatMap((jobs) => jobs.splice(0, 1)))
       endings.push(holder.end().catch(String));
   });
   assert.equal(
     await Promise.all(endings),
-    fairQueues.map(() => "released"),
+    queues.map(() => "released"),
   );
   await Promise.all(queues.map(serveInOrder));
   return result;
