@@ -103,8 +103,7 @@ suite(
             await Promise.all(applications.map(async (each) => each.countDuring(work)));
             for (const each of applications) await each.wait();
           };
-          try {
-            await check(Promise.resolve());
+          const restartAll = async (): Promise<void> => {
             for (const id of cluster.ids)
               await check(
                 cluster
@@ -112,6 +111,10 @@ suite(
                   .restart(THIS_BUILD)
                   .then(async () => Promise.all([cluster.untilWell(), sleep(RELINK_MS)])),
               );
+          };
+          try {
+            await check(Promise.resolve());
+            await restartAll();
             await check(
               until(
                 "the feature level has risen",
@@ -120,6 +123,7 @@ suite(
                   RELEASE_0_12.featureLevel,
               ),
             );
+            await restartAll();
           } finally {
             for (const each of applications) each.close();
           }
