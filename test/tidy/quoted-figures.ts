@@ -21,21 +21,21 @@ export const QUOTED_FIGURES: readonly QuotedFigure[] = [
     "| redlock, 5 Redis, fsync always | 599 | 1,700 | 3,287 |",
   ].map((source) => ({ quoted: REDIS, file: BENCHMARKS, source })),
   ...[
-    "without TLS | 11,271 | see below | see below | 2,141 | 2,422 |",
-    "as recommended | 6,198 | not measured | not measured | 1,850 |",
+    "without TLS | 12,588 | see below | see below | 2,149 | 2,231 |",
+    "as recommended | 6,585 | not measured | not measured | 1,973 |",
   ].map((quoted) => ({
     quoted,
     file: BENCHMARKS,
     source:
-      "| simple lock, 100 workers | 11,271 (96 µs, 496 MB) | 2,141 (598 µs, 200 MB) | 2,422 (564 µs, 1,026 MB) | 6,198 (155 + 28 µs, 619 MB) | 1,850 (696 µs, 193 MB) |",
+      "| simple lock, 100 workers | 12,588 (85 µs, 466 MB) | 2,149 (588 µs, 220 MB) | 2,231 (611 µs, 991 MB) | 6,585 (143 + 26 µs, 549 MB) | 1,973 (664 µs, 203 MB) |",
   })),
   {
-    quoted: "served 1,387 pairs",
+    quoted: "reached 2,308 pairs",
     file: BENCHMARKS,
-    source: "Redisson lock, 100 workers | | | | 1,387 (",
+    source: "Redisson lock, 100 workers | | | | 2,308 (",
   },
   {
-    quoted: "in 43.0 ms, and etcd in 77.6 ms",
+    quoted: "44 ms at the leader and 43 through a follower; etcd took 42 and 78",
     file: BENCHMARKS,
     source: "| regions, 500 | 30.2 | 43.7; 43.0 | 42.2; 77.6 |",
   },
@@ -46,7 +46,7 @@ export const QUOTED_FIGURES: readonly QuotedFigure[] = [
   })),
   ...(
     [
-      ["0.13.0 (commit 3a5892ee)", "--loop closed --seconds 2"],
+      ["0.13.0 (commit 71146a22)", "--loop closed --seconds 2"],
       ["0.13.0 (commit 3a5892ee)", "--system etcd-tls --seconds 2"],
       ["0.12.0 (commit a5c3581f)", "--part failover"],
     ] as const
