@@ -54,6 +54,8 @@ suite(
       ["agents-857", "a backup includes the groups that are opened while it is taken"],
       ["jan3x2-45", "a stopping leader serves its group while it waits to undo a grant"],
       ["agents-1905", "messages continue while the host of their feed restarts"],
+      ["new-1e57b455-973", "a stop does not wait for a cut link, and no resent write runs twice"],
+      ["new-1e57b455-1300", "a paused agent gets the replies that a stopped node could not send"],
     ] as const)
       test(title, async () => void (await passed("--agents=any", `--seed=${seed}`)));
 

@@ -17,6 +17,7 @@ import type { LockPlans } from "../../../src/server/locks/lock-plans.ts";
 import { NxWaits } from "../../../src/server/locks/nx-waits.ts";
 import { createServerPort } from "../../../src/server/server-port.ts";
 import { Server } from "../../../src/server/server.ts";
+import { Stream } from "../../../src/server/streams/stream.ts";
 import { UserWatch } from "../../../src/server/user-watch.ts";
 import { assert, present } from "../../../src/base/assert.ts";
 import type { SimProcess } from "../host/process.ts";
@@ -28,6 +29,14 @@ import type { SimSocket } from "./sim-link.ts";
 
 /** How long a stopping node waits for its clients, and until it is killed. Undoing the wait of an agent can take 5 s. */
 const STOP_MS = { clients: 20, all: 1_000, withUndo: 6_000 } as const;
+
+/** How long a stopping node must wait for a client that reads slowly, according to `docs/operations.md`. */
+const SLOW_READER_MS = 1_000;
+
+/** True if output waits for the agent's credit. Other simulated sockets accept all output at once. */
+function isSlowReader({ stream }: Connection): boolean {
+  return stream instanceof Stream && stream.socket.writableLength > 0;
+}
 
 const ignore = (): void => undefined;
 
@@ -197,10 +206,12 @@ export class FrontEnd implements NodeFrontEnd {
         });
       });
     };
+    const startedAtMs = this.#node.clock.monotonicMs();
     core.clients.stop(() => {
+      const hasWaited = this.#node.clock.monotonicMs() - startedAtMs >= SLOW_READER_MS;
       const isOwing = this.#server
         .dataConnections()
-        .some(({ pendingReplies }) => pendingReplies > 0);
+        .some((one) => one.pendingReplies > 0 && !(hasWaited && isSlowReader(one)));
       assert(core.alone || !isOwing, "a node announces its stop after its last reply");
       this.#hasClosedPorts = true;
       void this.#server.stopAccepting();
