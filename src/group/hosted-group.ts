@@ -67,6 +67,8 @@ export interface HostedGroup {
   useFastestMajority(isOn: boolean): void;
   /** Starts a membership change. Returns null, or the reason why the change was rejected. */
   changeMembers(change: MemberChange): string | null;
+  /** Notifies a former member of its removal again. Only the leader may call this. */
+  notifyRemoved(node: NodeId): void;
   /** Proposes an empty entry unless one is in flight, even if this node's disk has failed. */
   openEntry(): void;
   /** Returns the encoded data of the slots that are being moved out of the group; see `OwnershipFacts.outgoing`. */

@@ -513,6 +513,12 @@ export class PaxosGroup {
     if (member !== this.#settings.self) this.#state.leadership.tell(member);
   }
 
+  /** Repeats the notification that a member receives when it is removed. Leader only. */
+  notifyRemoved(node: NodeId): void {
+    assert(this.#state.kind === "leader", "only a leader reports a removal");
+    if (!this.#membership.includes(node)) this.#state.leadership.notifyRemoved(node);
+  }
+
   /**
    * True if leadership can be transferred to `to`. This node must be the leader, with no transfer or membership
    * change in progress, and `to` must be another voter that is responsive and up to date.

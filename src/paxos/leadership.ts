@@ -288,11 +288,16 @@ export class Leadership {
     this.#lease.adopt(membership, this.#tick);
     const message = this.#nextHeartbeat(nowMs);
     for (const { id } of membership.members) this.#outbox.send(id, message, 0);
-    // A removed member is notified once, so that it does not have to start an election to learn of its removal.
     for (const { id } of before.members) {
-      if (!membership.includes(id)) this.#outbox.send(id, message, 0);
-      if (!membership.includes(id)) this.#chosenAt.delete(id);
+      if (membership.includes(id)) continue;
+      this.notifyRemoved(id);
+      this.#chosenAt.delete(id);
     }
+  }
+
+  /** Sends the commit index to a former member, which then fetches the log up to its removal. Its reply is ignored. */
+  notifyRemoved(node: NodeId): void {
+    this.#outbox.send(node, this.#heartbeat(), 0);
   }
 
   /** Counts a vote in this ballot. Late and duplicate votes are ignored [P4]. */

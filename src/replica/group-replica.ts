@@ -324,6 +324,10 @@ export class GroupReplica implements ReplicaPort, GroupState {
     return this.proposer.changeMembers(change);
   }
 
+  notifyRemoved(node: NodeId): void {
+    this.paxos.notifyRemoved(node);
+  }
+
   openEntry(): void {
     this.proposer.openEntry();
   }

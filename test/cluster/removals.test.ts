@@ -15,6 +15,17 @@ function several(world: ClusterWorld, words: string): string {
   return reply === textOf(OK) ? "OK" : reply;
 }
 
+function truncateLog(world: ClusterWorld): void {
+  const group = world.leader(0).group(0);
+  world.until("the removal is in a checkpoint", () => group.membersAreDurable);
+  group.paxos.compact(group.paxos.appliedIndex);
+}
+
+function addNode(world: ClusterWorld): void {
+  world.join(5);
+  assert.is(world.answered(world.leader(0).admin("paxos.addnode", "5", "host:5")), OK);
+}
+
 suite("cluster/removals", (test) => {
   test("a removal waits for every group, even if placement is turned on meanwhile", () => {
     const world = ClusterWorld.ready({ nodes: 4, groups: 4 });
@@ -34,6 +45,32 @@ suite("cluster/removals", (test) => {
       assert.equal([summary.members.map(({ id }) => id), summary.clusterNodes], [staying, staying]);
     }
   });
+
+  for (const [title, meanwhile] of [
+    ["", () => undefined],
+    [", also if the log is truncated meanwhile", truncateLog],
+    [", also if a node is added meanwhile", addNode],
+  ] as const) {
+    test(`a leader that has missed its removal from group 0 still leaves its group${title}`, () => {
+      const world = ClusterWorld.ready({ nodes: 4, groups: 3 });
+      const [first, leaving] = [world.node(1), world.node(3)];
+      world.until("the preferred nodes lead", () => first.leads(0) && leaving.leads(2), 60_000);
+      const isIn = (group: number): boolean =>
+        first.group(group).members.some(({ id }) => id === leaving.id);
+      // Only the messages of group 0 are lost, so the node remains the leader of group 2.
+      const { paxos } = leaving.group(0);
+      paxos.step = () => undefined;
+      first.admin("paxos.removenode", String(leaving.id));
+      world.until("the node has left group 0", () => !isIn(0));
+      meanwhile(world);
+      world.pass(500);
+      assert.ok(leaving.leads(2));
+
+      Reflect.deleteProperty(paxos, "step");
+
+      world.until("the node has left every group", () => !isIn(1) && !isIn(2), 1_500);
+    });
+  }
 
   test("no replica moves to a node that leaves with the others", () => {
     const world = balanced(6);

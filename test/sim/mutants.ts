@@ -286,6 +286,13 @@ export const MUTANTS: readonly Mutant[] = [
     scenario: { file: "replica/mixed-releases.test.ts", title: "group 0 keeps its level" },
   },
   {
+    title: "a leader that has missed its removal from group 0 is not notified again",
+    file: "cluster/members/membership-policy.ts",
+    find: "first.notifyRemoved(leader);",
+    replace: "",
+    scenario: { file: "cluster/removals.test.ts", title: "a leader that has missed its removal" },
+  },
+  {
     title: "a shared vote is sent before the leader's fsync",
     file: "paxos/leadership.ts",
     // The guard of reads starts at once too, so that only the loss of the entry can reveal the bug.

@@ -324,6 +324,7 @@ suite(
       "operator-95":
         "every lock is granted again after all clients have tried the isolated hosts of an abandoned group",
       "operator-2785": "a removed node stops before its clients lose their bound locks",
+      "new-1e57b455-439": "a removal completes although the node has missed it and leads a group",
     })) {
       test(title, () => {
         const given = { recovery: "any", short: true } as const;

@@ -9,6 +9,7 @@ import type { NodeId, LogIndex } from "../../base/ids.ts";
 import { hostsOf, placementVersion } from "../../machine/placement.ts";
 import type { Member, MemberChange } from "../../paxos/members.ts";
 import type { HostedGroup } from "../../group/hosted-group.ts";
+import { isMember } from "../admin-request.ts";
 import { isCaughtUp, type LeadershipPolicy } from "../leaders/leadership-policy.ts";
 import { isRosterBehind } from "./roster-policy.ts";
 import { READ_VERSION, readLatestVersion } from "../../router/lock-version.ts";
@@ -28,6 +29,7 @@ export class MembershipPolicy {
   /** Starts the next membership change in each group that this node leads. */
   run(): void {
     const context = this.#context;
+    this.#notifyRemovedLeaders();
     for (const group of context.hosted) {
       const change = group.leads ? nextChange(context, group, this.#leadership) : null;
       if (change === null || group.agreement.isSuspended) continue;
@@ -36,6 +38,21 @@ export class MembershipPolicy {
       if (change.id === context.self) this.#leadership.giveUp(group);
       else if (this.#mayUndoChange(group, change)) continue;
       else if (group.changeMembers(change) === null) context.wake(group.id);
+    }
+  }
+
+  /**
+   * A node that has missed its removal from group 0 receives no more entries of that group, so it would never give up the
+   * other groups that it leads. With placement, a node leaves group 0 last.
+   */
+  #notifyRemovedLeaders(): void {
+    const context = this.#context;
+    const first = context.group(0).hosted;
+    if (first?.leads !== true || context.routes.map.placement !== undefined) return;
+    for (const { leader } of context.groups.map(({ summary }) => summary)) {
+      if (leader === 0 || isMember(context, leader)) continue;
+      first.notifyRemoved(leader);
+      context.wake(0);
     }
   }
 
@@ -74,7 +91,7 @@ function nextChange(
   // A map that is older than the seal may name hosts on the other side of a split.
   if (placementVersion(context.routes.map) < (group.summary.ownership.seal?.version ?? 0))
     return null;
-  return isPlaced ? towardHosts(context, group, leadership) : towardMembers(group, context.members);
+  return isPlaced ? towardHosts(context, group, leadership) : towardMembers(context, group);
 }
 
 /**
@@ -128,13 +145,20 @@ function towardHosts(
   return id === undefined ? null : { kind: "demote", id };
 }
 
-/** Returns the next change toward `wanted`: first add missing nodes, then promote learners, then remove extra nodes. */
-function towardMembers(group: HostedGroup, wanted: readonly Member[]): MemberChange | null {
+/**
+ * Returns the next change toward the members of group 0: first add missing nodes, then promote learners, then remove extra
+ * nodes. A removed leader leaves additions and removals to its successor, because it can no longer read group 0.
+ */
+function towardMembers(context: NodeContext, group: HostedGroup): MemberChange | null {
+  const { self, members: wanted } = context;
   const { members } = group.summary;
+  const isRemoved = !isMember(context, self);
   const missing = wanted.find(({ id }) => !members.some((member) => member.id === id));
-  if (missing !== undefined) return { kind: "add", id: missing.id, address: missing.address };
+  if (missing !== undefined && !isRemoved)
+    return { kind: "add", id: missing.id, address: missing.address };
   const ready = members.find(({ id, voter }) => !voter && mayPromote(group, id));
   if (ready !== undefined) return { kind: "promote", id: ready.id };
+  if (isRemoved) return { kind: "remove", id: self };
   const extra = members.find(({ id }) => !wanted.some((member) => member.id === id));
   return extra === undefined ? null : { kind: "remove", id: extra.id };
 }
