@@ -155,7 +155,7 @@ suite("commands on a moved stream", (test) => {
     assert.is(node.run("EXISTS k").text, ":0\r\n");
   });
 
-  test("[S10] nothing runs behind a doubted login or wait until the agent has its reply", () => {
+  test("[S10] nothing runs behind a refused login or wait until the agent has its reply", () => {
     for (const command of ["AUTH default any", "BLPOP l 0"]) {
       const link = resend(new TestNode(), ["MULTI now", "PING"]);
       const { answered } = link.resumed();

@@ -8,7 +8,6 @@ import type { CommandName } from "../../base/command-name.ts";
 import type { Millis, WallMillis } from "../../base/ids.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { isError } from "../../base/reply.ts";
-import { isValidSelect } from "../../commands/redis/connection.ts";
 import { refuse } from "../../commands/redis/transaction.ts";
 import type { Command } from "../../commands/table.ts";
 import { lookup, moveKindOf } from "../../commands/table.ts";
@@ -28,6 +27,7 @@ import type { DeadlineHost } from "./resend-deadline.ts";
 import { ResendDeadline } from "./resend-deadline.ts";
 import type { OutboxLink } from "./stream-outbox.ts";
 import { StreamOutbox } from "./stream-outbox.ts";
+import { isRedirect, StreamRedirects } from "./stream-redirects.ts";
 import type { SettingsHost } from "./stream-settings.ts";
 import { authCommand, invalidateAll, StreamSettings } from "./stream-settings.ts";
 import { StreamSocket } from "./stream-socket.ts";
@@ -88,12 +88,7 @@ export class Stream implements ConnectionStream {
   #restart: number;
   /** The commands up to here get no name, and the stream cannot be resumed until they are answered. */
   #unnamedThrough = 0;
-  /** The commands up to here follow a rejected MULTI or SELECT, which an earlier node may have accepted. */
-  #doubtedThrough = 0;
-  /** New commands are doubted too until the agent has the replies up to here, which a later node could give differently. */
-  #rejectedThrough = 0;
-  /** True if the open transaction includes a login or SELECT, so that its EXEC needs a barrier. */
-  #hasQueuedRedirect = false;
+  readonly #redirects = new StreamRedirects();
   #isPinned = false;
   #isInTransaction: boolean;
   #isResumableSent = true;
@@ -250,7 +245,9 @@ export class Stream implements ConnectionStream {
       this.current = { ...this.current, offset, isReplayed: false, command: null, kind: "plain" };
       return connection.reply(this.#loginError, args);
     }
-    if (this.#delivered < this.#rejectedThrough) this.#doubt(offset);
+    const redirects = this.#redirects;
+    if (redirects.hasUndeliveredRejection(this.#delivered)) this.#refuseThrough(offset);
+    const isRefused = offset <= redirects.refusedThrough;
     const command = lookup(args);
     const kind = moveKindOf(command, args, session);
     const isReplayed = offset <= this.#opened.answered;
@@ -277,14 +274,14 @@ export class Stream implements ConnectionStream {
     if (isNamedWait) Object.assign(name, { attempt });
     // This must not depend on the reply, because another node may accept a command that this one rejects.
     if (isNamedWait && kind !== "acquiring") this.#waits.barrier = offset;
-    // A doubted command gets no barrier here, but the next node would rely on one.
-    if (offset <= this.#doubtedThrough && this.#needsBarrier(command, kind, args, connection))
-      this.#rejectedThrough = offset;
+    // A refused command gets no barrier here, but the next node would rely on one.
+    if (isRefused && this.#needsBarrier(command, kind, args, connection))
+      redirects.rejected(offset);
     this.#previous = this.current.offset;
     this.current = { stream: this, name, offset, isReplayed, command, kind };
     if (isResent && isNamed) this.#deadline?.start(connection, stamp);
-    if (session.transaction !== null && redirects(command)) this.#hasQueuedRedirect = true;
-    if (offset <= this.#doubtedThrough && (kind !== "setting" || command?.mayWrite === true)) {
+    if (session.transaction !== null && isRedirect(command)) redirects.isQueued = true;
+    if (isRefused && (kind !== "setting" || command?.mayWrite === true)) {
       connection.inTurn(() => {
         refuse(session, command?.spec.name ?? "", errors.NOT_RESENT);
         connection.reply(errors.NOT_RESENT, args);
@@ -299,22 +296,19 @@ export class Stream implements ConnectionStream {
   #runSetting(args: readonly string[], connection: Connection): void {
     const { command, offset } = this.current;
     const start = (): void => this.#host.run(args, connection);
-    if (this.#needsBarrier(command, "setting", args, connection)) this.#raiseBarrier(this.current);
+    if (this.#redirects.needsBarrier(command, args, connection)) this.#raiseBarrier(this.current);
     if (command?.spec.name === "exec") this.ties.startExec(connection, offset, start);
     else start();
   }
 
-  /** MULTI and a valid SELECT are too frequent in pipelines to cost a round trip, and are rarely rejected. */
   #needsBarrier(
     command: Command | null,
     kind: MoveKind,
     args: readonly string[],
-    { session }: Connection,
+    connection: Connection,
   ): boolean {
-    if (kind !== "setting") return isWait(kind) && kind !== "acquiring";
-    if (command?.spec.name === "exec") return this.#hasQueuedRedirect;
-    if (command?.spec.name === "select") return !isValidSelect(args, session);
-    return command?.spec.name !== "multi" && redirects(command);
+    if (kind === "setting") return this.#redirects.needsBarrier(command, args, connection);
+    return isWait(kind) && kind !== "acquiring";
   }
 
   /** [S10] Holds back the later commands until the agent has this one's reply. They must not have run anywhere. */
@@ -326,17 +320,17 @@ export class Stream implements ConnectionStream {
   #settingRejected(connection: Connection, rejected: StreamCommand): void {
     const { command, offset } = rejected;
     const { resentThrough } = this.#opened;
-    if (!redirects(command) || this.#isInTransaction || offset === this.#waits.barrier) return;
-    if (offset > this.#doubtedThrough) {
+    if (!isRedirect(command) || this.#isInTransaction || offset === this.#waits.barrier) return;
+    if (offset > this.#redirects.refusedThrough) {
       if (offset >= resentThrough) return this.#raiseBarrier(rejected);
       if (!this.ties.isSupportedAt(offset)) return connection.end();
     }
-    this.#rejectedThrough = Math.max(this.#rejectedThrough, offset);
-    this.#doubt(resentThrough);
+    this.#redirects.rejected(offset);
+    this.#refuseThrough(resentThrough);
   }
 
-  #doubt(through: number): void {
-    this.#doubtedThrough = Math.max(this.#doubtedThrough, through);
+  #refuseThrough(through: number): void {
+    this.#redirects.refusedThrough = Math.max(this.#redirects.refusedThrough, through);
     this.#unnamedThrough = Math.max(this.#unnamedThrough, through);
   }
 
@@ -527,7 +521,7 @@ export class Stream implements ConnectionStream {
     // A resumed transaction is queued again, so the state stays the one before MULTI.
     this.#isInTransaction = session.transaction !== null;
     if (this.#isInTransaction) return;
-    this.#hasQueuedRedirect = false;
+    this.#redirects.isQueued = false;
     if (command?.spec.name === "reset") this.#resetLogin(connection);
     const wasSubscriber = this.#settings.messages !== null;
     this.#settings.record(connection);
@@ -547,10 +541,6 @@ export class Stream implements ConnectionStream {
     });
     this.#host.scheduler.defer(() => connection.release());
   }
-}
-
-function redirects(command: Command | null): boolean {
-  return command !== null && hasTrait(command.spec, "redirects");
 }
 
 function isWait(kind: MoveKind): boolean {
