@@ -260,6 +260,7 @@ export class Proposals {
     this.#lastProposed = null;
     const taken = this.#waiting.splice(0);
     for (const batch of taken) this.#context.load.remove(batch.operations.length, batch.bytes);
+    taken.forEach(cancelNodeLosses);
     return taken;
   }
 
@@ -271,6 +272,7 @@ export class Proposals {
   takeLost(): readonly Batch[] {
     const taken = this.#lost;
     this.#lost = [];
+    taken.forEach(cancelNodeLosses);
     return taken;
   }
 
@@ -357,6 +359,12 @@ export class Proposals {
       if (!isCacheStable) batch.changesScripts = true;
     }
   }
+}
+
+/** [L9] By the time of a retry, a lost node may have returned and opened sessions that must not end. */
+function cancelNodeLosses(batch: Batch): void {
+  for (const [index, { kind }] of batch.operations.entries())
+    if (kind === "lock-node-lost") batch.cancel(index);
 }
 
 /** Checks whether an operation may remove scripts from the cache. Adding one script can evict another. */

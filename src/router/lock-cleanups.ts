@@ -33,6 +33,8 @@ export interface CleanupOptions {
   readonly otherAnchors?: readonly Anchor[];
   /** For an operation that is not idempotent: retries only after an error that guarantees that nothing was done. */
   readonly atMostOnce?: boolean;
+  /** Never retries. For an operation that can become wrong, and that its caller sends again while it is needed. */
+  readonly isSingleAttempt?: boolean;
   /** Drops the cleanup if another one with this name is pending. */
   readonly name?: string;
 }
@@ -99,7 +101,7 @@ export class LockCleanups {
           return;
         }
         end(reply);
-      } else if (cleanup.cancelled) end();
+      } else if (cleanup.cancelled || options.isSingleAttempt === true) end();
       else this.#later(Math.ceil(this.#context.requestTicks / 10), send);
     };
     const cleanup: Cleanup = { group, operation, anchor, resolve, cancelled: false, after: [] };

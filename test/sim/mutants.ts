@@ -293,6 +293,20 @@ export const MUTANTS: readonly Mutant[] = [
     scenario: { file: "cluster/removals.test.ts", title: "a leader that has missed its removal" },
   },
   {
+    title: "a former leader passes on its decision that a node is lost",
+    file: "replica/proposals.ts",
+    find: 'if (kind === "lock-node-lost") batch.cancel(index);',
+    replace: ";",
+    scenario: { file: "router/late-node-lost.test.ts", title: "spares a returned node" },
+  },
+  {
+    title: "the decision that a silent node is lost is retried",
+    file: "cluster/members/lost-nodes.ts",
+    find: "isSingleAttempt: true",
+    replace: "isSingleAttempt: false",
+    scenario: { file: "router/late-node-lost.test.ts", title: "spares a returned node" },
+  },
+  {
     title: "a shared vote is sent before the leader's fsync",
     file: "paxos/leadership.ts",
     // The guard of reads starts at once too, so that only the loss of the entry can reveal the bug.

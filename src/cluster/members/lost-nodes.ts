@@ -2,13 +2,16 @@
  * Ends the lock sessions of failed nodes, so that their unreachable clients do not block other clients.
  *
  * A group's leader ends the sessions of every node that has been silent for the session timeout. A new leader starts
- * the timeout afresh. A restarted node ends the sessions of its own earlier boots, whose connections no longer exist.
+ * the timeout afresh, and a former leader drops its uncommitted decisions.
+ *
+ * A restarted node ends the sessions of its own earlier boots, whose connections no longer exist.
  * With placement, the node may have no replica of the group, so the leader also does that, using the node's reports.
  * A node whose replica is quarantined counts as silent in that group. It has disconnected those clients, but cannot log it.
  *
  * The timeout is counted in ticks, so a node that resumes after a pause does not take all other nodes for failed.
  */
 import type { GroupId, Millis, NodeId } from "../../base/ids.ts";
+import type { Group } from "../../group/group.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import type { SessionView } from "../../machine/locks/lock-views.ts";
 import { isStreamSession } from "../../machine/locks/stream-session.ts";
@@ -41,7 +44,8 @@ export class LostNodes {
 
   /** Ends the sessions of lost nodes. Call this several times per session timeout. */
   run(): void {
-    const { self, tick, groups, catalog } = this.#context;
+    const { self, tick, groups, catalog, timings } = this.#context;
+    const graceMs = timings.sessionGraceMs;
     // A removed node is cut off before it learns of its removal and exits. Until then, its clients stay connected and
     // rely on their bound locks, so its timeout starts only when the removal is recorded.
     for (const [node, { isRemoved }] of catalog.roster.directories) {
@@ -55,9 +59,13 @@ export class LostNodes {
         const hasStreams = sessions.some(
           (one) => one.node === node && isStreamSession(one.session),
         );
-        // A node that is only silent could return and open new sessions during a delay.
         const hasEnded = node === self || this.#hasRestarted(group.id, node, boot);
-        this.#endSessions(group.id, node, boot, hasStreams && hasEnded);
+        const name = `lost ${group.id} ${node} ${boot}`;
+        // A node that is only silent could return and open new sessions during a delay, or before a retry.
+        const options = hasEnded
+          ? { name, prepare: hasStreams ? this.#afterTakeovers(group) : undefined }
+          : { name, isSingleAttempt: true };
+        this.#cleanups.send(group.id, { kind: "lock-node-lost", node, boot, graceMs }, options);
       }
     }
   }
@@ -109,16 +117,10 @@ export class LostNodes {
     return since;
   }
 
-  #endSessions(group: GroupId, node: NodeId, boot: number, isDelayed: boolean): void {
-    const { scheduler, timings } = this.#context;
-    const graceMs = timings.sessionGraceMs;
-    const name = `lost ${group} ${node} ${boot}`;
-    // A node can restart during an election, before its waits have moved. Elements skip a pop whose session is ending.
-    const afterTakeovers = (send: () => void): void => {
-      const resolve = (): void => void scheduler.after(TAKEOVER_MS, send);
-      this.#context.group(group).read(READ_VERSION, { resolve });
-    };
-    const prepare = isDelayed ? afterTakeovers : undefined;
-    this.#cleanups.send(group, { kind: "lock-node-lost", node, boot, graceMs }, { name, prepare });
+  /** A node can restart during an election, before its waits have moved. Elements skip a pop whose session is ending. */
+  #afterTakeovers(group: Group): (send: () => void) => void {
+    const { scheduler } = this.#context;
+    return (send) =>
+      group.read(READ_VERSION, { resolve: () => void scheduler.after(TAKEOVER_MS, send) });
   }
 }

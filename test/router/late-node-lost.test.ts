@@ -1,0 +1,46 @@
+/** A former leader's decision that a node is lost must not end the sessions that the node has opened since. */
+// runner: slow
+import * as assert from "uvu/assert";
+import type { TestNode } from "../replica/cluster-world.ts";
+import { ClusterWorld } from "../replica/cluster-world.ts";
+import { acquire, holderOf, LockClient } from "../replica/lock-world.ts";
+import { suite } from "../support/suite.ts";
+
+function bind(world: ClusterWorld, node: TestNode, key: string): void {
+  const answer = new LockClient(node).ask(acquire(key, "first", { bind: true, ttlMs: 0 }));
+  world.answered(answer);
+  assert.match(answer.told, /^\d+$/);
+}
+
+suite("router/late-node-lost", (test) => {
+  for (const [fault, awayMs, leadsAgain] of [
+    ["cut off", 1_000, false],
+    ["cut off", 60_000, false],
+    ["frozen", 60_000, false],
+    ["frozen", 60_000, true],
+    ["cut off", 1_000, true],
+  ] as const) {
+    test(`[L9] a leader that was ${fault} for ${awayMs} ms${leadsAgain ? " and replaces its successor" : ""} spares a returned node`, () => {
+      const world = ClusterWorld.ready({ groups: 1 });
+      const [leader, node] = [world.leader(0), world.follower(0)];
+      bind(world, node, "0old");
+      world.cut(node.id);
+      world.until("the leader decides", () => leader.core.locks.cleanups.has("lock-node-lost"));
+      world.heal();
+      world.cut(leader.id);
+      if (fault === "frozen") leader.freeze();
+      world.until("there is a new leader", () => world.ledByAnother(0, leader));
+      bind(world, node, "0new");
+      world.pass(awayMs);
+      assert.is(holderOf(world, "0new"), "first");
+      if (leadsAgain) world.nodes.find((one) => one !== leader && one !== node)?.kill();
+      if (fault === "frozen") leader.thaw();
+      world.heal();
+      world.pass(10_000);
+
+      const second = new LockClient(leader).ask(acquire("0new", "second", { waitMs: 0 }));
+      world.answered(second);
+      assert.is(holderOf(world, "0new"), "first");
+    });
+  }
+});
