@@ -115,7 +115,7 @@ class Rig {
     this.list = new LockList(twins);
     this.delivered = new LockDelivered(twins);
     this.refused = new LockRefused(twins);
-    this.bound = new LockBound(twins, 0);
+    this.bound = new LockBound(twins, 0, 5);
   }
 
   /** Applies an entry. `tamper` alters the step that the checkers receive. */
@@ -527,6 +527,11 @@ suite("sim/lock-checkers", (test) => {
     closed.rig.apply(4, []);
     tell(closed.rig.bound, told({ kind: "lock-session", resume: "s-a" }, 4, 4, "s-a"));
     isFound(closed);
+
+    const early = begin(null);
+    fires(/a has lost rw:0 with token 1/, () => {
+      early.rig.apply(4, [{ kind: "lock-node-lost", node: early.call.node, boot: 1, graceMs: 0 }]);
+    });
 
     // A bound hold may end through its owner, an operator, the loss of its node, or a final disconnect.
     const { rig, call } = begin("a");

@@ -269,7 +269,14 @@ export class Simulation implements World, FaultyWorld {
       new LockRefused(twins),
       new LockOrder(tally),
       new LockWatch(twins),
-      new LockBound(twins, swarm.driftPpm),
+      // A lock can move to a group whose leader has not heard from its node. Ticks make the timeout inexact.
+      new LockBound(
+        twins,
+        swarm.driftPpm,
+        swarm.groups > 1 || swarm.moves || swarm.placement !== "off"
+          ? 0
+          : swarm.sessionTimeoutMs / 2,
+      ),
       this.#lockAnswers,
     ];
     const elementKeys = elementKeysOf(swarm);

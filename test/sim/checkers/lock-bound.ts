@@ -21,6 +21,8 @@ interface Bound {
   readonly token: string;
   /** The earliest true time at which the lease can end; `Infinity` for an unlimited lease. */
   untilMs: number;
+  /** The earliest true time at which its node can have been silent for the session timeout. */
+  losableMs: number;
   /** 0 while the client is disconnected. */
   connection: number;
   node: NodeId;
@@ -34,14 +36,17 @@ export class LockBound implements Checker {
   readonly name = "a bound lock stays while its owner is connected [L9]";
   readonly #twins: () => readonly LockMachineTwin[];
   readonly #slowest: number;
+  readonly #silenceMs: number;
   #locks: readonly Bound[] = [];
   /** The session id of each connection that has requested one. */
   readonly #sessions = new Map<number, string>();
   /** When each node was last declared lost. */
   readonly #lostMs = new Map<NodeId, number>();
 
-  constructor(twins: () => readonly LockMachineTwin[], driftPpm: number) {
+  /** `silenceMs` is the least time from a request until the loss of its node may end the lock, on a node's clock. */
+  constructor(twins: () => readonly LockMachineTwin[], driftPpm: number, silenceMs: number) {
     this.#twins = twins;
+    this.#silenceMs = silenceMs;
     this.#slowest = 1 - (2 * driftPpm) / 1_000_000;
   }
 
@@ -99,7 +104,11 @@ export class LockBound implements Checker {
       );
       for (const lock of before) this.#drop(lock);
       const session = this.#sessions.get(connection) ?? "";
-      const lock: Bound = { key, owner, token, untilMs, connection, node, session, isLost: false };
+      const losableMs = invokedMs + this.#silenceMs * this.#slowest;
+      const lock: Bound = {
+        ...{ key, owner, token, untilMs, losableMs },
+        ...{ connection, node, session, isLost: false },
+      };
       if (this.#isHeld(lock)) this.#locks = [...this.#locks, lock];
     }
   }
@@ -116,6 +125,7 @@ export class LockBound implements Checker {
       } else {
         lock.connection = connection;
         lock.node = node;
+        lock.losableMs = 0;
       }
     }
   }
@@ -158,7 +168,9 @@ export class LockBound implements Checker {
     for (const operation of entry.operations) {
       if (operation.kind !== "lock-node-lost") continue;
       this.#lostMs.set(operation.node, nowMs);
-      for (const lock of this.#locks) if (lock.node === operation.node) this.#drop(lock);
+      for (const lock of this.#locks) {
+        if (lock.node === operation.node && nowMs >= lock.losableMs) this.#drop(lock);
+      }
     }
   }
 
