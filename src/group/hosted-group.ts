@@ -67,7 +67,7 @@ export interface HostedGroup {
   useFastestMajority(isOn: boolean): void;
   /** Starts a membership change. Returns null, or the reason why the change was rejected. */
   changeMembers(change: MemberChange): string | null;
-  /** Notifies a former member of its removal again. Only the leader may call this. */
+  /** Notifies a former member of its removal again. Does nothing unless this node is the leader. */
   notifyRemoved(node: NodeId): void;
   /** Proposes an empty entry unless one is in flight, even if this node's disk has failed. */
   openEntry(): void;

@@ -513,9 +513,9 @@ export class PaxosGroup {
     if (member !== this.#settings.self) this.#state.leadership.tell(member);
   }
 
-  /** Repeats the notification that a member receives when it is removed. Leader only. */
+  /** Repeats the notification that a member receives when it is removed. Does nothing unless this node leads. */
   notifyRemoved(node: NodeId): void {
-    assert(this.#state.kind === "leader", "only a leader reports a removal");
+    if (this.#state.kind !== "leader") return;
     if (!this.#membership.includes(node)) this.#state.leadership.notifyRemoved(node);
   }
 

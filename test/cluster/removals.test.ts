@@ -15,6 +15,19 @@ function several(world: ClusterWorld, words: string): string {
   return reply === textOf(OK) ? "OK" : reply;
 }
 
+/** Returns a cluster in which the leader of group 2 has been removed from group 0, whose messages it does not receive. */
+function missedRemoval() {
+  const world = ClusterWorld.ready({ nodes: 4, groups: 3 });
+  const [first, leaving] = [world.node(1), world.node(3)];
+  world.until("the preferred nodes lead", () => first.leads(0) && leaving.leads(2), 60_000);
+  const isIn = (group: number): boolean =>
+    first.group(group).members.some(({ id }) => id === leaving.id);
+  leaving.group(0).paxos.step = () => undefined;
+  first.admin("paxos.removenode", String(leaving.id));
+  world.until("the node has left group 0", () => !isIn(0));
+  return { world, first, leaving, isIn };
+}
+
 function truncateLog(world: ClusterWorld): void {
   const group = world.leader(0).group(0);
   world.until("the removal is in a checkpoint", () => group.membersAreDurable);
@@ -52,25 +65,29 @@ suite("cluster/removals", (test) => {
     [", also if a node is added meanwhile", addNode],
   ] as const) {
     test(`a leader that has missed its removal from group 0 still leaves its group${title}`, () => {
-      const world = ClusterWorld.ready({ nodes: 4, groups: 3 });
-      const [first, leaving] = [world.node(1), world.node(3)];
-      world.until("the preferred nodes lead", () => first.leads(0) && leaving.leads(2), 60_000);
-      const isIn = (group: number): boolean =>
-        first.group(group).members.some(({ id }) => id === leaving.id);
-      // Only the messages of group 0 are lost, so the node remains the leader of group 2.
-      const { paxos } = leaving.group(0);
-      paxos.step = () => undefined;
-      first.admin("paxos.removenode", String(leaving.id));
-      world.until("the node has left group 0", () => !isIn(0));
+      const { world, leaving, isIn } = missedRemoval();
       meanwhile(world);
       world.pass(500);
       assert.ok(leaving.leads(2));
 
-      Reflect.deleteProperty(paxos, "step");
+      Reflect.deleteProperty(leaving.group(0).paxos, "step");
 
       world.until("the node has left every group", () => !isIn(1) && !isIn(2), 1_500);
     });
   }
+
+  test("the leader of group 0 may step down in any tick while it repeats a removal", () => {
+    for (const delayMs of [300, 350, 400, 450]) {
+      const { world, first } = missedRemoval();
+      world.pass(delayMs);
+      first.write(0, NO_OP);
+      world.pass(10);
+
+      for (const id of [2, 4]) world.node(id).freeze();
+
+      world.until("the leader steps down", () => !first.leads(0));
+    }
+  });
 
   test("no replica moves to a node that leaves with the others", () => {
     const world = balanced(6);
