@@ -43,4 +43,31 @@ suite("router/late-node-lost", (test) => {
       assert.is(holderOf(world, "0new"), "first");
     });
   }
+
+  test("[L9] a leader that is elected again starts the timeout afresh", () => {
+    const world = ClusterWorld.ready({ groups: 1 });
+    const leader = world.leader(0);
+    const [node, other] = world.nodes.filter((one) => one !== leader) as [TestNode, TestNode];
+    world.pass(3_000);
+    bind(world, node, "0old");
+    // The links stay open, so the leader does not report itself as degraded.
+    const { core } = leader;
+    const received = leader.received.bind(leader);
+    leader.received = (from, body) => void (from !== node.id && received(from, body));
+    world.pass(4_000);
+    const { ballot } = leader.group(0).paxos;
+    for (const [from, to] of [
+      [leader, other],
+      [other, leader],
+    ] as const) {
+      world.until("the handover starts", () => from.group(0).handOver(to.id));
+      core.wake(0);
+      world.until("the handover ends", () => to.leads(0));
+    }
+    assert.ok(leader.group(0).paxos.ballot > ballot);
+
+    world.pass(4_000);
+
+    assert.is(holderOf(world, "0old"), "first");
+  });
 });

@@ -10,7 +10,7 @@
  *
  * The timeout is counted in ticks, so a node that resumes after a pause does not take all other nodes for failed.
  */
-import type { GroupId, Millis, NodeId } from "../../base/ids.ts";
+import type { Ballot, GroupId, Millis, NodeId } from "../../base/ids.ts";
 import type { Group } from "../../group/group.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import type { SessionView } from "../../machine/locks/lock-views.ts";
@@ -28,8 +28,8 @@ export class LostNodes {
   readonly #cleanups: LockCleanups;
   /** The tick at which the last message from each node arrived. */
   readonly #heardTick = new Map<NodeId, number>();
-  /** For each group that this node leads, the tick at which its current term was first seen here. */
-  readonly #leaderSinceTick = new Map<GroupId, number>();
+  /** For each group that this node leads, its ballot and the tick at which that was first seen here. */
+  readonly #terms = new Map<GroupId, { readonly ballot: Ballot; readonly sinceTick: number }>();
   /** The tick at which a quarantined replica was first seen to have sessions, by group, node and boot. */
   readonly #quarantinedTick = new Map<string, number>();
 
@@ -52,8 +52,11 @@ export class LostNodes {
       if (!isRemoved && isFormerMember(this.#context, node)) this.heard(node);
     }
     for (const group of groups) {
-      if (group.hosted?.leads !== true) this.#leaderSinceTick.delete(group.id);
-      else if (!this.#leaderSinceTick.has(group.id)) this.#leaderSinceTick.set(group.id, tick);
+      // Another node may have led between two runs.
+      const { ballot } = group.summary;
+      if (group.hosted?.leads !== true) this.#terms.delete(group.id);
+      else if (this.#terms.get(group.id)?.ballot !== ballot)
+        this.#terms.set(group.id, { ballot, sinceTick: tick });
       const sessions = group.hosted?.queries.sessions(0) ?? [];
       for (const [node, boot] of this.#lostBoots(group.id, sessions)) {
         const hasStreams = sessions.some(
@@ -89,13 +92,11 @@ export class LostNodes {
   }
 
   #hasRestarted(group: GroupId, node: NodeId, sinceBoot: number): boolean {
-    return (
-      this.#leaderSinceTick.has(group) && (this.#context.reports.of(node)?.boot ?? 0) > sinceBoot
-    );
+    return this.#terms.has(group) && (this.#context.reports.of(node)?.boot ?? 0) > sinceBoot;
   }
 
   #isLost(group: GroupId, node: NodeId, boot: number): boolean {
-    const leaderSince = this.#leaderSinceTick.get(group);
+    const leaderSince = this.#terms.get(group)?.sinceTick;
     if (leaderSince === undefined) return false;
     const { tick, timings } = this.#context;
     const heardTick = Math.min(
