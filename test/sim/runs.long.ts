@@ -59,6 +59,10 @@ suite(
     ] as const)
       test(title, async () => void (await passed("--agents=any", `--seed=${seed}`)));
 
+    test("a new script waits only briefly for the turn of a silent node", async () => {
+      await passed("--agents=single", "--moves", "--seed=pause-36");
+    });
+
     for (const [seed, title] of [
       ["final-2086", "a session ends although a slot move repeats its resume"],
       ["final-2356", "a cancelled multi-key request releases a lock that has moved"],

@@ -12,6 +12,9 @@ const PAUSE_MS_MAX = { usual: 500, election: 1_500 };
 /** Matches the description of a wait for a subscription or a message. */
 const SUBSCRIBER_WAIT = / for (p?subscribe|the message) /;
 
+/** Matches the description of a wait for a script. */
+const SCRIPT_WAIT = / for (.*; )?EVAL /s;
+
 export class PauseLimit {
   readonly #cluster: SimCluster;
   readonly #swarm: Swarm;
@@ -19,6 +22,8 @@ export class PauseLimit {
   readonly #successors = new Map<GroupId, NodeId>();
   #limitMs = Infinity;
   #silentNode: NodeId | null = null;
+  /** True once a peer has seen that the silent node has, or waits for, the turn to run a new script. */
+  #hasSilentTurn = false;
   /** The number of groups, and when it last grew. */
   #newest = { groups: 0, atMs: 0 };
 
@@ -26,7 +31,7 @@ export class PauseLimit {
     this.#cluster = cluster;
     this.#swarm = swarm;
     if (swarm.agents === "single")
-      cluster.network.onSend = (_, body, to) => this.#observe(body, to);
+      cluster.network.onSend = (from, body, to) => this.#observe(from, body, to);
   }
 
   /** Limits all pauses from now on. `silent` is a node that is about to stop answering its peers. */
@@ -36,8 +41,7 @@ export class PauseLimit {
     this.#silentNode = silent.id;
     const leads = silent.core?.replica.groups.some(({ isLeader }) => isLeader) === true;
     const isSuccessor = [...this.#successors.values()].includes(silent.id);
-    // A slot move or a new group can make the node a leader at this very moment.
-    if (leads || isSuccessor || this.#swarm.moves) this.#limitMs = PAUSE_MS_MAX.election;
+    if (leads || isSuccessor) this.#limitMs = PAUSE_MS_MAX.election;
   }
 
   /** Call this when the silent node answers again. A later handover to it needs no election. */
@@ -57,10 +61,19 @@ export class PauseLimit {
       (this.#silentNode !== null && SUBSCRIBER_WAIT.test(what())) ||
       (hasNewGroup && / for p?subscribe /.test(what()));
     if (this.#swarm.placement !== "off" && isFeedSlow && ms <= PAUSE_MS_MAX.election) return;
+    // The peers respect the turn of a silent node until its report is one second old; see `server/tenants/turns.ts`.
+    if (this.#hasSilentTurn && SCRIPT_WAIT.test(what()) && ms <= PAUSE_MS_MAX.election) return;
     throw new NotAlive(`a pause is at most ${this.#limitMs} ms: ${Math.round(ms)} ms of ${what()}`);
   }
 
-  #observe(body: Uint8Array, to: NodeId): void {
+  #observe(from: NodeId, body: Uint8Array, to: NodeId): void {
+    if (this.#silentNode !== null && from !== this.#silentNode) {
+      const demand = this.#cluster.nodes[from - 1]?.core?.reports.tenantDemandAt(
+        this.#silentNode,
+        0,
+      );
+      this.#hasSilentTurn ||= demand?.text.includes("turn:") === true;
+    }
     const messages = decodePeerBody(body);
     if (typeof messages === "string") throw new Error(messages);
     for (const sent of messages) {
