@@ -1,4 +1,5 @@
 /** Draws the cluster, users and faults of a run with real clients. */
+import { CATCH_UP_ENTRIES_MAX } from "../../../src/base/limits.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { Swarm } from "../swarm.ts";
 
@@ -72,5 +73,7 @@ export function drawShape(random: Prng, { theme }: Scenario): Partial<Swarm> {
     ...{ diskUsMost: random.pick([200, 2_000]), delayUsMost: random.pick([300, 2_000]) },
     ...{ checkpointBytes: random.pick([5_000, 4_000_000]), mode: "stream", lateOdds: 0 },
     ...{ emptyDisks: false, redlock: false, split: false },
+    // A stopping node sends no snapshot, so its successor relies on the log that production keeps.
+    ...(theme === "restarts" ? { keptEntries: CATCH_UP_ENTRIES_MAX } : {}),
   };
 }
