@@ -539,6 +539,9 @@ suite("sim/lock-checkers", (test) => {
     rig.apply(5, [sessionEnd("a")]);
     const lost = begin("a");
     lost.rig.apply(5, [{ kind: "lock-node-lost", node: call.node, boot: 1, graceMs: 0 }]);
+    const restarted = begin(null);
+    feed(restarted.rig.bound, { kind: "reset", connection: restarted.call.connection });
+    restarted.rig.apply(4, [{ kind: "lock-node-lost", node: call.node, boot: 1, graceMs: 0 }]);
     const gone = begin(null);
     feed(gone.rig.bound, { kind: "closed", connection: gone.call.connection, nowMs: 3 });
     gone.rig.apply(5, [sessionEnd("a")]);

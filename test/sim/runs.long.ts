@@ -42,6 +42,22 @@ suite(
       await passed("--real-clients", "--seed=ci", "--runs=5", "--twice");
     });
 
+    for (const [seed, title] of [
+      [
+        "new-0fb2935b-434",
+        "a repeated release withdraws the grant that a late attempt got after a break",
+      ],
+      [
+        "new-0fb2935b-567",
+        "a successor that lacks the last entry takes over from a stopping leader",
+      ],
+    ] as const)
+      test(title, async () => void (await passed("--real-clients", `--seed=${seed}`)));
+
+    test("a node that restarts may end its bound locks before the session timeout", async () => {
+      await passed("--seed=new-0fb2935b-279");
+    });
+
     test(`${AGENT_RUNS} runs with agents pass, and a seed always produces the same run`, async () => {
       const output = await passed("--agents=any", "--seed=ci", `--runs=${AGENT_RUNS}`);
       for (const kind of OF_AGENTS) assert.match(output, new RegExp(`^ +${kind} +[1-9]`, "m"));

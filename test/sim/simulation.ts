@@ -829,6 +829,7 @@ export class Simulation implements World, FaultyWorld {
       disconnected: (connection, by) => {
         this.line("disconnect", NONE, NONE, connection, NONE);
         if (by === "client") this.step({ kind: "closed", connection, nowMs: this.events.nowMs });
+        else this.step({ kind: "reset", connection });
       },
       walked: ({ fromMs, keys }) => {
         this.tally.add("walks through all locks");

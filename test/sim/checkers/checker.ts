@@ -160,6 +160,8 @@ export type Step =
   | { readonly kind: "told"; readonly call: LockCall; readonly nowMs: number }
   /** A client of the lock engine has closed its connection. */
   | { readonly kind: "closed"; readonly connection: number; readonly nowMs: number }
+  /** A connection has ended with its node. */
+  | { readonly kind: "reset"; readonly connection: number }
   /** A client went through LOCK.LIST from beginning to end. */
   | {
       readonly kind: "walked";

@@ -50,12 +50,13 @@ export class LockBound implements Checker {
     this.#slowest = 1 - (2 * driftPpm) / 1_000_000;
   }
 
-  readonly stepKinds = ["asked", "told", "closed", "applied"] as const;
+  readonly stepKinds = ["asked", "told", "closed", "reset", "applied"] as const;
 
   onStep(step: Step): void {
     if (step.kind === "asked") this.#asked(step.call);
     else if (step.kind === "told") this.#told(step.call);
     else if (step.kind === "closed") this.#closed(step.connection);
+    else if (step.kind === "reset") this.#reset(step.connection);
     else if (step.kind === "applied" && this.#locks.length > 0) this.#applied(step);
     else if (step.kind === "applied") this.#noteLost(step);
   }
@@ -137,6 +138,11 @@ export class LockBound implements Checker {
       if (lock.session === "") this.#drop(lock);
       else lock.connection = 0;
     }
+  }
+
+  /** A restarted node ends its earlier sessions at once. */
+  #reset(connection: number): void {
+    for (const lock of this.#locks) if (lock.connection === connection) lock.losableMs = 0;
   }
 
   #applied(step: Extract<Step, { kind: "applied" }>): void {
