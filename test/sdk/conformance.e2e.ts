@@ -292,6 +292,35 @@ with paxlock.Paxlock([sys.argv[1]], ttl=60).lock("k"):
     );
 
     scene(
+      "the release also frees a grant that a late attempt has received after a break",
+      async ({ driver, key, node, observer }) => {
+        await withRelay(node.port, async (slow) => {
+          await withRelay(node.port, async (late) => {
+            const resume = slow.stallAfter(/LOCK\.ACQUIRE/i);
+            late.withholds = /LOCK\.ACQUIRE/i;
+            const holder = driver.client(LEASE_MS.long, [slow.url, late.url])(key);
+            const attempt = await until(`${key} tries again`, async () =>
+              Promise.resolve(late.withheld[0] ?? null),
+            );
+            resume();
+            assert.is(await observer.break(key, { token: await holder.token() }), 1, key);
+            const reply = await (await node.client()).call(...attempt);
+            // Only the TypeScript client learns of the break at once, and may have withdrawn already.
+            assert.ok(driver.language === "typescript" || Array.isArray(reply), key);
+
+            await holder.end();
+
+            await until(
+              `${key} is free`,
+              async () => (await observer.info(key))?.holders.length === 0,
+              LEASE_MS.long / 2,
+            );
+          });
+        });
+      },
+    );
+
+    scene(
       "a break is reported to the holder, at the latest by its release",
       async ({ driver, key, urls, observer }) => {
         const holder = driver.client(LEASE_MS.short, urls)(key);

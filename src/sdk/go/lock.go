@@ -84,7 +84,11 @@ func (l *Lock) Release() (err error) {
 	l.release.Do(func() {
 		lost := l.Err()
 		l.end(context.Canceled)
-		switch r := l.sendRelease("TOKEN", l.Token); {
+		r := l.sendRelease("TOKEN", l.Token)
+		if r.value == int64(0) { // A late attempt may have acquired the lock again, with another token.
+			l.sendRelease("WITHDRAW")
+		}
+		switch {
 		case lost != nil:
 			err = lost
 		case r.value == int64(0) && r.attempt == 1:

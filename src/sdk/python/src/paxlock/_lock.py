@@ -151,6 +151,8 @@ class Lock:
             if was_held and reply == 0 and not retried:
                 self._reason = "the lock was broken or has expired"
                 self.lost.set()
+            if reply == 0:  # A late attempt may have acquired the lock again, with another token.
+                self._send(limit, "LOCK.RELEASE", "WITHDRAW")
 
     def _send(self, limit: float, command: str, *rest: Any, wait_until: float = -math.inf) -> tuple[Any, float, bool]:
         """Returns the first reply to any attempt, that attempt's send time, and whether it was a retry.

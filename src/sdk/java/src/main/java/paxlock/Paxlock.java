@@ -235,8 +235,11 @@ public final class Paxlock implements AutoCloseable {
       closed = true;
       boolean wasHeld = isHeld() && ended.complete(RELEASED);
       Reply reply = sendRelease("TOKEN", token);
+      boolean isGone = reply != null && reply.value.equals(0L);
+      // A late attempt may have acquired the lock again, with another token.
+      if (isGone) sendRelease("WITHDRAW");
       if (!wasHeld) check();
-      if (reply != null && reply.value.equals(0L) && !reply.retried) {
+      if (isGone && !reply.retried) {
         throw new LockLostException(key + ": " + GONE);
       }
     }
