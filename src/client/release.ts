@@ -25,7 +25,7 @@ export async function release(acquisition: Acquisition, isLost: boolean): Promis
     const options = { keys: [key], timeoutMs: Infinity, atMostOnce };
     return tools.requester.send("releasing", acquisition.command([key], args), options);
   };
-  let mayBeLost = false;
+  const missingKeys = new Set<string>();
   const releaseKey = async (key: string): Promise<boolean> => {
     // The owner's newer acquisition may have received the same grant.
     if (isLost && !settings.reentrant && tools.ledger.isShared(acquisition, key)) {
@@ -36,7 +36,7 @@ export async function release(acquisition: Acquisition, isLost: boolean): Promis
     }
     const { reply, isRepeat } = await send(key, acquisition.token(key));
     const isReleased = readNumber("LOCK.RELEASE", reply ?? 0) > 0;
-    mayBeLost ||= !isReleased;
+    if (!isReleased) missingKeys.add(key);
     if (reply === null) await letReleaseCommit(tools);
     if (!isNumbered && (reply === null || isUpgrading)) await releaseSurplus(acquisition, key, 1);
     // When an upgraded hold expires, the owner falls back to its shared hold if that has a longer lease.
@@ -47,7 +47,7 @@ export async function release(acquisition: Acquisition, isLost: boolean): Promis
   tools.ledger.leave(acquisition);
   const wasHeld = (await Promise.all(keys.map(releaseKey))).every(Boolean);
   // After an unnoticed loss, a late attempt to acquire the lock may have received a new grant.
-  if (mayBeLost && !isLost && unanswered > 0) {
+  if (missingKeys.size > 0 && !isLost && unanswered > 0) {
     void tools.ledger.cleanUp(acquisition, async () => withdraw(acquisition));
   }
   return wasHeld;
