@@ -101,6 +101,16 @@ suite("support/runner", (test) => {
       assert.throws(() => shardOf(plan, shard), /--shard must be/);
   });
 
+  test("a file stays in its shard when tags change or other files are removed", () => {
+    const plan = planOf("release", [".e2e.ts"]);
+    const namesOf = (endToEnd: typeof plan.endToEnd): string[] =>
+      shardOf({ ...plan, endToEnd }, "1/2").endToEnd.map(({ name }) => name);
+    const before = namesOf(plan.endToEnd);
+    const retagged = plan.endToEnd.map((one, at) => (at % 3 === 0 ? { ...one, tags: [] } : one));
+    assert.equal(namesOf(retagged), before);
+    assert.equal(namesOf(plan.endToEnd.filter(({ name }) => name !== before[0])), before.slice(1));
+  });
+
   test("no background worker starts before the timed files have finished", async () => {
     const seen: string[] = [];
     const note = (event: string) => async (): Promise<void> => void seen.push(event);

@@ -1,4 +1,5 @@
-/** Divides a test run among several machines. */
+/** Divides a test run among several machines or release stages. */
+import { createHash } from "node:crypto";
 import type { Plan } from "./plan.ts";
 import type { TestFile } from "./test-files.ts";
 
@@ -7,12 +8,11 @@ export function shardOf(plan: Plan, shard: string): Plan {
   const [index = 0, count = 0] = /^(\d+)\/(\d+)$/.exec(shard)?.slice(1).map(Number) ?? [];
   if (index < 1 || index > count)
     throw new Error(`--shard must be I/N with I from 1 to N, not "${shard}"`);
-  // Files with the same tags are dealt out in turn, so that every shard gets some of the timed and slow ones.
+  // Only the name decides, so that no change to another file moves a file to a release stage that has already passed.
   const share = (files: readonly TestFile[]): TestFile[] =>
-    files
-      .toSorted((one, other) => one.tags.join().localeCompare(other.tags.join(), "en"))
-      .filter((_, position) => position % count === index - 1);
-  if (count === 1) return plan;
+    files.filter(
+      ({ name }) => createHash("sha256").update(name).digest().readUInt32BE() % count === index - 1,
+    );
   return {
     ...plan,
     checks: index === 1 ? plan.checks : [],
