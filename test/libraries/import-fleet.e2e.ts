@@ -4,7 +4,6 @@
  * Each client moves as soon as Redis rejects a write, like a client behind a load balancer with a fallback. As the
  * manual advises, its Paxlock user is off until the import has succeeded.
  */
-// runner: release
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
 import { Semaphore } from "redis-semaphore";
