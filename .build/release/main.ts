@@ -92,6 +92,9 @@ async function release(selected: readonly string[]): Promise<void> {
       `the library results have changed; commit ${results.join(" and ")}, and run npm run release again`,
     );
 
+  // Tests and pages may have changed since the first stage, and the packages include the manual.
+  if (!succeeds("npm test")) throw new Error("npm test failed");
+
   const directory = `.tmp/release/${version}`;
   const tarballs = buildTarballs(version, directory);
   await tryTarballs(tarballs);
