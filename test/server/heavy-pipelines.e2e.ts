@@ -151,12 +151,31 @@ async function ballots(cluster: PaxlockCluster): Promise<unknown[]> {
   return Promise.all(cluster.ids.map(async (id) => (await cluster.status(id))?.groups[0]?.ballot));
 }
 
+/**
+ * The default election timeout of 600 ms suits a processor that ends an endless script within 100 ms. A slower one gets
+ * the same ratio, as "Known limits" advises. The first window of such scripts still exceeds it if they run at once.
+ */
+async function electionTimeoutMs(): Promise<number> {
+  return withPaxlockCluster({ nodes: 1 }, async (cluster) => {
+    const client = await cluster.node(1).client();
+    let fastestMs = Infinity;
+    for (let round = 0; round < 5; round += 1) {
+      const startMs = performance.now();
+      const reply = await client.call("EVAL_RO", RUNAWAY, 0);
+      assert.ok(reply instanceof RespError && reply.message.includes("steps"));
+      fastestMs = Math.min(fastestMs, performance.now() - startMs);
+    }
+    return 6 * Math.ceil(Math.max(100, fastestMs));
+  });
+}
+
 suite(
   "server/heavy-pipelines",
   (test) => {
     test(`every pipeline gets its replies, no node dies and no leader changes (seed ${SEED})`, async () => {
       const random = new Prng(SEED);
-      await withPaxlockCluster(OPTIONS, async (cluster) => {
+      const args = ["--election-timeout", `${await electionTimeoutMs()}ms`];
+      await withPaxlockCluster({ ...OPTIONS, args }, async (cluster) => {
         await fill(cluster);
         const before = await ballots(cluster);
         for (const load of random.shuffle(LOADS)) {
