@@ -40,12 +40,13 @@ const RUNAWAY = "while true do end";
 const FILL = ["SETRANGE", "scratch", VALUE_BYTES_MAX - 1, "x"];
 
 const RUNAWAY_LOAD: Load = { commands: [["EVAL", RUNAWAY, 0]], rounds: 60, error: /steps/ };
+const RUNAWAY_READS: Load = { ...RUNAWAY_LOAD, commands: [["EVAL_RO", RUNAWAY, 0]] };
 const VALUE_LOAD: Load = { commands: [["EVAL", RETURN_VALUE, 1, "value"]], rounds: 200 };
 
 const LOADS: readonly Load[] = [
   VALUE_LOAD,
   RUNAWAY_LOAD,
-  { ...RUNAWAY_LOAD, commands: [["EVAL_RO", RUNAWAY, 0]] },
+  RUNAWAY_READS,
   { commands: [["EVAL_RO", RETURN_VALUE, 1, "value"]], rounds: 200 },
   {
     commands: [
@@ -153,7 +154,7 @@ async function ballots(cluster: PaxlockCluster): Promise<unknown[]> {
 
 /**
  * The default election timeout of 600 ms suits a processor that ends an endless script within 100 ms. A slower one gets
- * the same ratio, as "Known limits" advises. The first window of such scripts still exceeds it if they run at once.
+ * the same ratio, as "Known limits" advises.
  */
 async function electionTimeoutMs(): Promise<number> {
   return withPaxlockCluster({ nodes: 1 }, async (cluster) => {
@@ -178,6 +179,10 @@ suite(
       await withPaxlockCluster({ ...OPTIONS, args }, async (cluster) => {
         await fill(cluster);
         const before = await ballots(cluster);
+        // Only the leader runs these reads, and the open window lets all of them in, so any seed detects a missing slice.
+        const warm = { isWarm: true, readsAfterMs: 0 };
+        await run(cluster.clientPort(2), { ...RUNAWAY_READS, rounds: 24 }, warm);
+        assert.equal(await ballots(cluster), before);
         for (const load of random.shuffle(LOADS)) {
           const node = random.pick([1, 2]);
           const connections = random.pick([1, 1, 4, Math.min(40, load.rounds)]);
