@@ -76,9 +76,9 @@ suite(
     });
 
     test("a pipeline through one node keeps its order over groups led elsewhere", async () => {
-      await withCluster(async (cluster) => {
+      // A pipelined read can fail when its leader changes, so the groups must first reach their preferred leaders.
+      await withPaxlockCluster({ args: ["--groups", String(GROUPS)] }, async (cluster) => {
         const client = await cluster.node(2).client();
-        await insist(client, "PING");
         const commands: string[][] = [];
         for (let index = 0; index < 200; index += 1) {
           commands.push(["INCR", `counter${index % 5}`], ["GET", `counter${index % 5}`]);
