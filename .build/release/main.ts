@@ -1,7 +1,7 @@
 /** `npm run release [-- STAGE…]`: checks, tests and packs the current commit, or runs some stages. It publishes nothing. */
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { delimiter, resolve } from "node:path";
 import { missingPrograms } from "../../test/support/programs.ts";
 import { UPGRADED_RELEASES } from "../../test/upgrade/released-build.ts";
@@ -11,6 +11,10 @@ import { buildTarballs, tryTarballs } from "./tarballs.ts";
 
 const RUNNER = "node --import tsx test/support/run.ts";
 
+const LANGUAGES = readdirSync("test/libraries").flatMap(
+  (name) => /^(.+)\.clients\.ts$/.exec(name)?.[1] ?? [],
+);
+
 /** Each stage must take less than 90 minutes on two cores. The first one installs the tools of the others. */
 const STAGES = new Map([
   ["ci", ".ci/run"],
@@ -19,8 +23,7 @@ const STAGES = new Map([
   ["planted-bugs", `${RUNNER} release .long.ts`],
   ["new-seeds", "bash .build/release/new-seeds.sh"],
   ["newer-nodes", "npm run build && bash .build/release/newer-nodes.sh"],
-  ["libraries-1", `${RUNNER} clients --shard=1/2`],
-  ["libraries-2", `${RUNNER} clients --shard=2/2`],
+  ...LANGUAGES.map((name) => [`libraries-${name}`, `${RUNNER} clients ${name}`] as const),
 ]);
 
 /** The library tests need these programs, which `.ci/run` does not install. */
