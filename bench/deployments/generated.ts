@@ -20,6 +20,7 @@ const urlOf = ({ clientPort }: Member): string => `rediss://127.0.0.1:${clientPo
 export function generatedDeployment(): Servers {
   const listeners = new Map<Member, string[]>();
   return {
+    preferredLeader: 1,
     async prepare(all, directory) {
       await outputOf(
         paxlockCommand(["init", ...HOSTS, "--extra-hosts", "127.0.0.1"], {}, directory),

@@ -30,6 +30,8 @@ export interface MemberState {
 
 /** The part of a system that a testbed needs to start its servers and find their leader. */
 export interface Servers {
+  /** The ID of the member that takes over from the winner of the first election, a few seconds later. */
+  readonly preferredLeader?: number;
   /** Writes the files that the servers need. `directory` is the parent of their data directories. */
   prepare?(all: readonly Member[], directory: string): void | Promise<void>;
   /** Creates the clients' login once there is a leader. Returns no agents, or a new one for each member. */
@@ -82,6 +84,7 @@ export async function paxlockState(member: Member, send = call): Promise<MemberS
 
 export const PAXLOCK: System = {
   name: "Paxlock",
+  preferredLeader: 1,
   openClient: openRedisScript,
   command: paxlockServer,
   state: paxlockState,

@@ -61,7 +61,10 @@ export class Testbed<S extends Servers = System> {
     }
     await this.system.prepare?.(this.members, this.#directory);
     for (const member of this.members) this.start(member);
-    await this.leader();
+    await until("the preferred member leads", async () => {
+      const { id } = await this.leader();
+      return id === (this.system.preferredLeader ?? id);
+    });
     this.agents.push(...((await this.system.admitClients?.(this.members, this.#directory)) ?? []));
     for (const [index, agent] of this.agents.entries())
       await agent.until(() => agent.nodePort === this.members[index]?.clientPort);

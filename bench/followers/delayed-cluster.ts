@@ -11,7 +11,6 @@ import {
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath, pathToFileURL } from "node:url";
-import { until } from "../../test/support/until.ts";
 import type { Subject } from "../deployments/systems.ts";
 import { PAXLOCK, paxlockServer } from "../faults/systems.ts";
 import { Testbed } from "../faults/testbed.ts";
@@ -65,7 +64,6 @@ export class DelayedCluster {
       if (port.done) throw new Error("the proxy did not start");
       return Number(port.value);
     });
-    await until("the preferred node leads", async () => (await this.testbed.leader()).id === 1);
   }
 
   setRoundTrip(ms: number): void {
