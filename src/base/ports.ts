@@ -138,6 +138,11 @@ export interface Storage {
   /** Null while the files are intact, as far as is known. Absent if the storage does not verify them. */
   readonly damage?: StorageDamage | null;
   /**
+   * The time that the disk needed for the latest commit, without the wait of `done` for a busy event loop. Null until
+   * the commit is durable. Absent if the storage does not measure it.
+   */
+  readonly commitMs?: Millis | null;
+  /**
    * Atomically makes `commit` durable, then calls `done`. If the disk fails, `done` receives the error, and
    * no part of the commit may be acknowledged.
    */

@@ -92,8 +92,9 @@ export class DiskQueue {
     return Math.max(this.#lastCommitMs, this.#committing ? this.#busyMs : 0);
   }
 
+  /** A long script delays the callback of a commit, but that time is not the disk's. */
   get #busyMs(): Millis {
-    return this.#context.clock.monotonicMs() - this.#committingSinceMs;
+    return this.#storage.commitMs ?? this.#context.clock.monotonicMs() - this.#committingSinceMs;
   }
 
   /** True if the disk is failing or so slow that this node should not be a leader. */

@@ -13,7 +13,7 @@
  */
 import { assert } from "../base/assert.ts";
 import type { ByteWriter } from "../base/bytes.ts";
-import type { GroupId, NodeId } from "../base/ids.ts";
+import type { GroupId, Millis, NodeId } from "../base/ids.ts";
 import { LOG_SEGMENT_BYTES } from "../base/limits.ts";
 import type {
   Commit,
@@ -213,6 +213,10 @@ export class FolderStorage implements Storage {
 
   get logEnd(): number {
     return this.#log.sequence;
+  }
+
+  get commitMs(): Millis | null {
+    return this.#threads[0].latestWriteMs;
   }
 
   commit(commit: Commit, done: Stored): void {

@@ -5,6 +5,7 @@ import { isFull } from "./rewrite.ts";
 import {
   BUSY_WORD,
   CLOSE,
+  DURATION_WORD,
   IDLE,
   LENGTH_WORD,
   NEW_BUFFER_WORD,
@@ -32,6 +33,8 @@ export interface Work {
  * merge at the same time. With it, a merge takes about a tenth of a core and writes about 5 MB per second.
  */
 const TIDY_PAUSE_MS = 40;
+
+const WORD_MAX = 2 ** 31 - 1;
 
 export const threadData = workerData as ThreadData;
 
@@ -61,6 +64,7 @@ export function serveRequests(work: Work): void {
       const startedMs = performance.now();
       work.write(shared.subarray(0, length));
       answer = (performance.now() - startedMs) * 1000;
+      Atomics.store(control, DURATION_WORD, Math.min(answer, WORD_MAX));
     } catch (thrown) {
       work.close();
       answer = reasonOf(thrown);

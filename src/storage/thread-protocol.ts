@@ -18,7 +18,12 @@ export const POSITION_WORD = 3;
 export const BUSY_WORD = 4;
 /** 1 if a new shared buffer is waiting in `ThreadData.buffers`. */
 export const NEW_BUFFER_WORD = 5;
-export const CONTROL_WORDS = 6;
+/** The microseconds that the latest write has taken, or {@link UNFINISHED}. It is set before the reply is sent. */
+export const DURATION_WORD = 6;
+export const CONTROL_WORDS = 7;
+
+/** The value of the duration word until the write has succeeded. */
+export const UNFINISHED = -1;
 
 /** Values of the request word. */
 export const IDLE = 0;

@@ -3,17 +3,20 @@ import { fileURLToPath } from "node:url";
 import { MessageChannel, Worker, type MessagePort, type WorkerOptions } from "node:worker_threads";
 import { assert, present } from "../base/assert.ts";
 import { ByteWriter } from "../base/bytes.ts";
+import type { Millis } from "../base/ids.ts";
 import type { Stored } from "../base/ports.ts";
 import { type StorageOptions, VERIFY_PAUSE_MS } from "./folder.ts";
 import {
   BUSY_WORD,
   CLOSE,
   CONTROL_WORDS,
+  DURATION_WORD,
   LENGTH_WORD,
   NEW_BUFFER_WORD,
   POSITION_WORD,
   REQUEST_WORD,
   SEGMENT_WORD,
+  UNFINISHED,
   WRITE,
   type StateNotice,
   type ThreadData,
@@ -66,10 +69,17 @@ export class WorkThread {
     this.#options = options;
   }
 
+  /** The duration of the latest write. Null until the thread has made it durable, which precedes the callback. */
+  get latestWriteMs(): Millis | null {
+    const us = Atomics.load(this.#control, DURATION_WORD);
+    return us === UNFINISHED ? null : us / 1000;
+  }
+
   /** Makes {@link bytes} durable; `segment` and `position` are for the log. */
   write(done: Stored, segment = 0, position = 0): void {
     assert(this.#done === null, "one write is in flight at a time");
     this.#done = done;
+    Atomics.store(this.#control, DURATION_WORD, UNFINISHED);
     const broken = this.#broken;
     if (broken !== null) {
       setImmediate(() => {

@@ -34,6 +34,18 @@ class Scene {
     }
   }
 
+  /** Lets node 1 run one script after another, with a single turn of its event loop between them. */
+  runScripts(scriptMs: number, forMs: number): void {
+    const node = this.world.node(1);
+    node.cpuShare = 1;
+    for (let passed = 0; passed < forMs; passed += scriptMs) {
+      node.freeze();
+      this.run(scriptMs);
+      node.thaw();
+      this.world.pass(1);
+    }
+  }
+
   /** Lets the nodes run for only 100 ms after each pause. */
   starve(nodes: readonly number[], pauseMs: number, forMs: number): void {
     for (let passed = 0; passed < forMs; passed += pauseMs + 100) {
@@ -159,6 +171,15 @@ suite(
       scene.world.node(1).cpuShare = 1;
       scene.starve([1], 350, 15_000);
       assert.equal([scene.blamed, scene.leaders], [[], [1]]);
+    });
+
+    test("a leader whose scripts delay every commit's callback blames its disk only if that is slow", () => {
+      for (const fsyncMs of [5, 200]) {
+        const scene = new Scene();
+        scene.world.node(1).disk.ms = fsyncMs;
+        scene.runScripts(250, 15_000);
+        assert.equal([scene.blamed, scene.leaders], fsyncMs === 5 ? [[], [1]] : [[1], [1, 2]]);
+      }
     });
 
     test("nodes whose own work delays every tick do not blame their links", () => {

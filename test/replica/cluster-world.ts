@@ -145,6 +145,8 @@ export class TestDisk implements Storage {
   readonly logEnd = 0;
   readonly groups: DurableGroup[] = [];
   scheduler: Scheduler | null = null;
+  clock: Clock | null = null;
+  #commitStartMs = 0;
   /** The error with which every write fails, or null. */
   failing: string | null = null;
   /** The error with which every checkpoint fails while log writes still succeed, or null. */
@@ -166,7 +168,14 @@ export class TestDisk implements Storage {
     this.#group(groups - 1);
   }
 
+  /** The disk goes on working while its node is frozen, like the log thread while a script runs. */
+  get commitMs(): number | null {
+    if (this.stuck || this.failing !== null || this.clock === null) return null;
+    return this.clock.monotonicMs() - this.#commitStartMs >= this.ms ? this.ms : null;
+  }
+
   commit(commit: Commit, done: Stored): void {
+    this.#commitStartMs = this.clock?.monotonicMs() ?? 0;
     const log = [...commit.log];
     const promises = [...commit.promises];
     this.#later(done, () => {
@@ -383,6 +392,7 @@ export class TestNode {
     const own = new NodeScheduler(scheduler);
     this.#scheduler = own;
     this.disk.scheduler = own;
+    this.disk.clock = this.#clock;
     const recovery = this.disk.recovery();
     const random = new Prng(`${this.id}/${this.boot}`);
     const machine = {

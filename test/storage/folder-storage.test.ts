@@ -207,6 +207,28 @@ suite(
         }),
       ));
 
+    test("the duration of a commit is known as soon as it is durable, and not before", () =>
+      withFolder((directory) =>
+        withStorage(directory, async ({ storage }) => {
+          const committed = commit(storage, { log: [accepted(0, 1)] });
+          // The first commit waits for the start of the log thread.
+          assert.is(storage.commitMs, null);
+          await committed;
+          const beforeUs = storage.statistics().totalCommitUs;
+
+          const next = commit(storage, { log: [accepted(0, 2)] });
+          const pause = new Int32Array(new SharedArrayBuffer(4));
+          for (let ms = 0; ms < 30_000 && storage.commitMs === null; ms += 1)
+            Atomics.wait(pause, 0, 0, 1);
+          const early = storage.commitMs;
+          await next;
+
+          assert.is(storage.commitMs, early);
+          const tookUs = storage.statistics().totalCommitUs - beforeUs;
+          assert.ok(Math.abs(1000 * (early ?? NaN) - tookUs) < 2, `${early} ms, ${tookUs} µs`);
+        }),
+      ));
+
     test("a second commit in flight and a commit after close fail an assertion", () =>
       withFolder(async (directory) => {
         await withStorage(directory, async ({ storage }) => {
