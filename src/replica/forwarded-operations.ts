@@ -14,7 +14,7 @@ import type { Reply } from "../base/reply.ts";
 import { SequenceMap } from "../base/sequence-map.ts";
 import type { PeerContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
-import { isNoOp } from "../group/no-op.ts";
+import { isNoOp, NO_OP } from "../group/no-op.ts";
 import type { ReplyAddress } from "../group/outbound.ts";
 import type { OriginSink, RequestContext } from "../group/request.ts";
 import type { Operation } from "../machine/operation.ts";
@@ -126,7 +126,7 @@ export class ForwardedOperations {
       const { operation } = present(requests[position], "within bounds");
       const sink = new ForwardedSink(this, from, message, position);
       const rejection = this.#rejection(sink.read, isAdmitted, isDiskUnhealthy);
-      if (rejection === null) this.#start(operation, sink, floor);
+      if (rejection === null) this.#start(withoutLateLoss(operation, from), sink, floor);
       else this.#reply(sink, "refused", rejection.reply, rejection.leader);
     }
   }
@@ -195,4 +195,12 @@ export class ForwardedOperations {
     if (isStopping || isDiskUnhealthy) return { reply: errors.NOT_LEADING, leader: 0 };
     return load.full ? { reply: errors.TOO_MANY_IN_FLIGHT, leader: self } : null;
   }
+}
+
+/**
+ * [L9] Only a leader decides that another node is lost. Releases before 0.13.0 forward that decision after they have lost
+ * the leadership, when the node may have returned and opened new sessions. This leader decides again.
+ */
+function withoutLateLoss(operation: Operation, from: NodeId): Operation {
+  return operation.kind === "lock-node-lost" && operation.node !== from ? NO_OP : operation;
 }

@@ -44,6 +44,25 @@ suite("router/late-node-lost", (test) => {
     });
   }
 
+  test("[L9] a forwarded loss, as older releases send it, ends only the sender's own sessions", () => {
+    const world = ClusterWorld.ready({ groups: 1 });
+    const leader = world.leader(0);
+    const [node, other] = world.nodes.filter((one) => one !== leader) as [TestNode, TestNode];
+    bind(world, node, "0key");
+
+    for (const [sender, holder] of [
+      [other, "first"],
+      [node, ""],
+    ] as const) {
+      const { cleanups } = sender.core.locks;
+      const loss = { kind: "lock-node-lost", node: node.id, boot: node.boot, graceMs: 0 } as const;
+      cleanups.send(0, loss, { name: "late" });
+      world.pass(2_000);
+      assert.is(holderOf(world, "0key"), holder);
+      assert.not(cleanups.has("lock-node-lost"));
+    }
+  });
+
   test("[L9] a leader that is elected again starts the timeout afresh", () => {
     const world = ClusterWorld.ready({ groups: 1 });
     const leader = world.leader(0);
