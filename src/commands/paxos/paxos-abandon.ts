@@ -141,7 +141,7 @@ export const abandonSpec = adminCommand({
   complexity: "O(N) in the number of nodes and groups; the keys are loaded afterwards",
   level: FEATURES.abandon,
   summary:
-    "Gives up a group that has lost its majority for good, and loads its hash slots into another group: from the newest surviving replica or, with EMPTY, without keys. The slots stay closed for HOLD milliseconds, and their fencing tokens jump ahead. A hold that is known to be too short needs FORCEHOLD, and a token that is ahead of the clock needs FORCETOKENS. Repeat the command to lengthen the hold. DRYRUN returns the plan and changes nothing. Without arguments, lists the abandoned groups and their progress",
+    "Abandons a group that has permanently lost its majority, and loads its hash slots into another group: from the newest surviving replica or, with EMPTY, without keys. The slots stay closed for HOLD milliseconds, and their fencing tokens jump ahead. A hold that is known to be too short needs FORCEHOLD, and a token that is ahead of the clock needs FORCETOKENS. Repeat the command to lengthen the hold. DRYRUN returns the plan and changes nothing. Without arguments, lists the abandoned groups and their progress",
   arguments: [
     { name: "group", type: "integer", optional: true },
     token("EMPTY", { optional: true }),
