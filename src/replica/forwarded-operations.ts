@@ -198,8 +198,8 @@ export class ForwardedOperations {
 }
 
 /**
- * [L9] Only a leader decides that another node is lost. Releases before 0.13.0 forward that decision after they have lost
- * the leadership, when the node may have returned and opened new sessions. This leader decides again.
+ * [L9] Only a leader decides that another node is lost, so a forwarded decision is a former leader's, and this leader
+ * decides again. Releases before 0.13.0 forward it even for a silent node, which may have opened new sessions since.
  */
 function withoutLateLoss(operation: Operation, from: NodeId): Operation {
   return operation.kind === "lock-node-lost" && operation.node !== from ? NO_OP : operation;
