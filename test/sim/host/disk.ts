@@ -457,6 +457,7 @@ function put<Key, Value>(map: Map<Key, Value>, key: Key, value: Value): () => vo
 
 /** The storage port of one process. */
 class ProcessStorage implements Storage {
+  commitMs: number | null = null;
   readonly #disk: SimDisk;
   readonly #process: SimProcess;
   readonly #nowUs: () => number;
@@ -491,7 +492,8 @@ class ProcessStorage implements Storage {
       if (failure === null) this.#disk.liveDamage.needsCommit = false;
       done(failure);
     };
-    this.#write(bytes, this.#disk.commit(frozen), settle);
+    this.commitMs = null;
+    this.#write(bytes, this.#disk.commit(frozen), settle, (tookMs) => (this.commitMs = tookMs));
   }
 
   checkpoint(write: StateWrite, done: Stored): void {
@@ -575,7 +577,12 @@ class ProcessStorage implements Storage {
     this.#write(0, this.#disk.drop(mark), done);
   }
 
-  #write(bytes: number, write: DiskWrite, done: Stored): void {
+  #write(
+    bytes: number,
+    write: DiskWrite,
+    done: Stored,
+    onDurable?: (tookMs: number) => void,
+  ): void {
     this.#process.called();
     const disk = this.#disk;
     const latencyUs = disk.latencyUs(this.#nowUs(), bytes);
@@ -594,6 +601,7 @@ class ProcessStorage implements Storage {
       write.write();
       write.flush();
       disk.end(write);
+      onDurable?.(latencyUs / 1000);
       this.#process.post(0, () => {
         done(null);
         this.#process.called();
