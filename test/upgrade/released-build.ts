@@ -1,6 +1,6 @@
 /** Real builds of earlier commits, made from the git history and cached in `.tmp/earlier-builds`. */
 import { execFile } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from "node:fs";
+import { chmodSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { promisify } from "node:util";
@@ -90,6 +90,8 @@ export async function releasedBuild(commit: string): Promise<URL> {
       await run("npm", ["run", "build:programs"], { cwd });
       await run("npm", ["prune", "--omit=dev", ...NPM_OPTIONS], { cwd });
       rmSync(join(cwd, "source.tar"));
+      // Only its owner may read a temporary directory, but the systemd test runs the build as a service user.
+      chmodSync(cwd, 0o755);
       renameSync(cwd, root);
     } catch (thrown) {
       // Another test process may have finished the same build first.
