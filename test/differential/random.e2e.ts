@@ -15,19 +15,19 @@ import { suite } from "../support/suite.ts";
 suite(
   "differential/random",
   (test) => {
-    test("with one group, data, scripts, leases and connections are as in Redis", async () => {
-      await withBothServers({}, async (sides) => {
-        const keys = ANY_KEYS;
-        await compareRandom(sides, dataProgram(keys), { name: "data", programs: 150 });
-        await compareRandom(sides, scriptProgram(keys), { name: "scripts", programs: 250 });
-        await compareRandom(sides, connectionProgram(keys), { name: "connections", programs: 200 });
-        await compareRandom(sides, leaseProgram(keys), { name: "leases", programs: 12 });
-        await compareRandom(sides, transactionProgram(keys), {
-          name: "transactions",
-          programs: 200,
+    for (const [name, program, programs] of [
+      ["data", dataProgram, 150],
+      ["scripts", scriptProgram, 250],
+      ["connections", connectionProgram, 200],
+      ["leases", leaseProgram, 12],
+      ["transactions", transactionProgram, 200],
+    ] as const) {
+      test(`with one group, the programs for ${name} behave as in Redis`, async () => {
+        await withBothServers({}, async (sides) => {
+          await compareRandom(sides, program(ANY_KEYS), { name, programs });
         });
       });
-    });
+    }
 
     test("with eight groups, data, scripts and leases of tagged keys are as in Redis", async () => {
       await withBothServers({ groups: 8 }, async (sides) => {
