@@ -1,11 +1,12 @@
 /** Measures the work per lock/unlock pair of this checkout and of an earlier commit. */
+import { setTimeout as sleep } from "node:timers/promises";
 import { LAST_RELEASE } from "../../test/upgrade/released-build.ts";
 import { runPairs } from "../agent/pairs.ts";
 import { earlierBuild } from "../earlier-build.ts";
 import { table } from "../report.ts";
 import { median, ratios, type Summary } from "../statistics.ts";
 import type { Load, NodeCost, ProbedOptions } from "./probed-cluster.ts";
-import { sum, withProbedCluster } from "./probed-cluster.ts";
+import { COUNTED_HEARTBEAT_MS, sum, withProbedCluster } from "./probed-cluster.ts";
 import { runBatches, runWorkers, WORKLOADS, type Workload } from "./workloads.ts";
 
 const WORKERS = [100, 500];
@@ -17,7 +18,7 @@ const SPREAD_WARM_UP_MS = 10_000;
 const SPREAD_ROUND_MS = 1_500;
 const SHORT_PAIRS = 500;
 const COUNTED_ROUNDS = 5;
-const COUNTED_BATCHES = 4;
+const COUNTED_BATCHES = 8;
 
 const METRICS = {
   calls: "function calls",
@@ -66,11 +67,15 @@ export async function measureCost(run: CostRun): Promise<CostRow[]> {
 
 /** Returns the round with the fewest calls. Heartbeats, checkpoints and retries only ever add calls. */
 export async function countCalls(options: Omit<ProbedOptions, "countsCalls">): Promise<NodeCost[]> {
+  const load: Load = async (port) => {
+    const pairs = await runBatches(port, options.workload, COUNTED_BATCHES);
+    // The followers apply the last entry at the next heartbeat. Polling their status until then would add calls.
+    await sleep(COUNTED_HEARTBEAT_MS);
+    return pairs;
+  };
   return withProbedCluster({ ...options, countsCalls: true }, async (measure) => {
     const rounds: NodeCost[][] = [];
-    while (rounds.length < COUNTED_ROUNDS) {
-      rounds.push(await measure((port) => runBatches(port, options.workload, COUNTED_BATCHES)));
-    }
+    while (rounds.length < COUNTED_ROUNDS) rounds.push(await measure(load));
     return rounds.reduce((a, b) => (total(b, "calls") < total(a, "calls") ? b : a));
   });
 }

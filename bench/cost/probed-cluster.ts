@@ -13,6 +13,9 @@ import type { Workload } from "./workloads.ts";
 
 const ATTEMPTS_MAX = 10;
 
+/** Slow timers keep the speed of the machine out of the count: each tick visits all forwarded requests. */
+export const COUNTED_HEARTBEAT_MS = 1_000;
+
 /** The work of one node per lock/unlock pair. */
 export interface NodeCost {
   /** True for the leader of group 0. */
@@ -49,8 +52,8 @@ export async function withProbedCluster<T>(
       PROBE_CALLS: countsCalls ? "1" : "",
     };
     const args = ["--groups", String(workload.groups)];
-    // Slow timers keep the speed of the machine out of the count: each tick visits all forwarded requests.
-    if (countsCalls) args.push("--heartbeat-interval", "1s", "--election-timeout", "3s");
+    if (countsCalls)
+      args.push("--heartbeat-interval", `${COUNTED_HEARTBEAT_MS}ms`, "--election-timeout", "3s");
     return withPaxlockCluster({ args, env, root, parent: directory }, async (cluster) =>
       body((load) => measure(cluster, { sockets, workload }, load)),
     );
