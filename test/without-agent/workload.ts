@@ -19,6 +19,8 @@ const ROUNDS: Readonly<Record<string, readonly Round[]>> = {
 const COUNTING = /^(redlock5(-cluster)?|HAProxy#\d|node-redis|redis-py|Redisson)$/;
 /** Leaves CPU time for the nodes. The counters make sure that a request is always in flight. */
 const PAUSE_MS = 100;
+/** Keeps all lanes together below the manual's RATE, also on a fast machine. */
+const LIMITED_ROUNDS_PER_SECOND = 50;
 
 interface Lane {
   readonly driver: Driver;
@@ -71,10 +73,11 @@ export class Workload {
     return this.#problems.splice(0);
   }
 
-  /** Like {@link duringPlannedWork}, without the counters and semaphores that a tenant's LEASE limit forbids. */
+  /** Like {@link duringPlannedWork}, within a tenant's RATE, and without the counters and semaphores that LEASE forbids. */
   async withLeasesOnly(work: () => Promise<unknown>): Promise<string[]> {
     const lanes = this.#lanes.filter((lane) => !isCounted(lane));
-    await this.#during(work, lanes, async (lane) => this.#playStrictly(lane));
+    const pauseMs = Math.max(PAUSE_MS, (1000 * lanes.length) / LIMITED_ROUNDS_PER_SECOND);
+    await this.#during(work, lanes, async (lane) => this.#playStrictly(lane), pauseMs);
     return this.#problems.splice(0);
   }
 
@@ -93,11 +96,12 @@ export class Workload {
     event: () => Promise<unknown>,
     lanes: readonly Lane[],
     play: (lane: Lane) => Promise<void>,
+    pauseMs = PAUSE_MS,
   ): Promise<void> {
     const over = new AbortController();
     const busy = new Set(lanes);
     const repeat = async (lane: Lane): Promise<void> => {
-      for (; !over.signal.aborted; await sleep(PAUSE_MS)) await play(lane);
+      for (; !over.signal.aborted; await sleep(pauseMs)) await play(lane);
       await this.#playStrictly(lane);
     };
     for (const lane of lanes) {
