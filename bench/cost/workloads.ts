@@ -16,9 +16,9 @@ export interface Workload {
 }
 
 export const WORKLOADS: readonly Workload[] = [
-  { name: "SET NX PX", commands: "redis", via: "leader", groups: 1, callsMax: 1_500 },
-  { name: "LOCK.ACQUIRE", commands: "lock", via: "leader", groups: 1, callsMax: 2_065 },
-  { name: "LOCK.ACQUIRE, follower", commands: "lock", via: "follower", groups: 1, callsMax: 2_915 },
+  { name: "SET NX PX", commands: "redis", via: "leader", groups: 1, callsMax: 1_475 },
+  { name: "LOCK.ACQUIRE", commands: "lock", via: "leader", groups: 1, callsMax: 2_040 },
+  { name: "LOCK.ACQUIRE, follower", commands: "lock", via: "follower", groups: 1, callsMax: 2_890 },
   { name: "LOCK.ACQUIRE, 64 groups", commands: "lock", via: "leader", groups: 64, callsMax: null },
 ];
 

@@ -2,7 +2,8 @@
 // runner: release
 // runner: same-node (call counts depend on the Node version)
 import * as assert from "uvu/assert";
-import { countCalls, total } from "../../bench/cost/cost.ts";
+import { countCalls } from "../../bench/cost/cost.ts";
+import { sum } from "../../bench/cost/probed-cluster.ts";
 import { WORKLOADS } from "../../bench/cost/workloads.ts";
 import { suite } from "../support/suite.ts";
 
@@ -17,7 +18,9 @@ suite(
       if (callsMax === null) continue;
       test(`the workload "${name}" stays within its budget of function calls`, async () => {
         const nodes = await countCalls({ workload });
-        const calls = Math.round(total(nodes, "calls"));
+        // Timers add fractions of a call per pair, and more of them on a slow machine.
+        const counts = nodes.flatMap(({ callsByFunction }) => callsByFunction);
+        const calls = sum(counts.map(([, count]) => Math.round(count)));
         const result = `${name}: ${calls} calls per pair, budget ${callsMax}`;
         console.log(`summary: ${result}`);
         const frequent = (nodes.find(({ isLeader }) => isLeader)?.callsByFunction ?? [])
