@@ -6,13 +6,12 @@ import type { AgentFrame, OpenFrame } from "../../src/agent/frames.ts";
 import { DATA_BYTES_MAX, LINK_REQUEST, writeFrame } from "../../src/agent/frames.ts";
 import { ByteWriter } from "../../src/base/bytes.ts";
 import { untilQueued } from "../support/lock-queue.ts";
-import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
-import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlock } from "../support/paxlock-process.ts";
 import type { RespClient } from "../support/resp-client.ts";
 import { encodeCommand } from "../support/resp-client.ts";
 import { RespError } from "../support/resp3-reader.ts";
-import { afterSuite, suite } from "../support/suite.ts";
+import { shareCluster } from "../support/shared-cluster.ts";
+import { suite } from "../support/suite.ts";
 import { until } from "../support/until.ts";
 import type { TestAgent } from "./test-agent.ts";
 import { withTestAgent } from "./test-agent.ts";
@@ -21,17 +20,7 @@ type Command = readonly (string | number)[];
 
 const PUBLISH = "return redis.call('publish', ARGV[1], ARGV[2])";
 
-let started: Promise<PaxlockCluster> | null = null;
-
-function sharedCluster(): Promise<PaxlockCluster> {
-  return (started ??= new Promise((resolve, reject) => {
-    const done = withPaxlockCluster({ args: ["--groups", "2"] }, (cluster) => {
-      resolve(cluster);
-      return new Promise<void>((stop) => afterSuite(() => (stop(), done)));
-    });
-    done.catch(reject);
-  }));
-}
+const sharedCluster = shareCluster({ args: ["--groups", "2"] });
 
 /** Waits until every node has applied the writes that have been answered. */
 async function untilApplied(): Promise<void> {
