@@ -1,14 +1,11 @@
 /** Three `paxlock serve` processes on loopback act as one lock service, which survives the loss of any one of them. */
 // runner: smoke
 import * as assert from "uvu/assert";
-import {
-  withPaxlockCluster,
-  withUnstartedCluster,
-  type PaxlockCluster,
-} from "../support/paxlock-cluster.ts";
+import { withUnstartedCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
 import type { RespClient } from "../support/resp-client.ts";
 import { encodeCommand } from "../support/resp-client.ts";
 import { RespError } from "../support/resp3-reader.ts";
+import { shareCluster } from "../support/shared-cluster.ts";
 import { suite } from "../support/suite.ts";
 import { until } from "../support/until.ts";
 
@@ -75,25 +72,6 @@ suite(
       });
     });
 
-    test("a pipeline through one node keeps its order over groups led elsewhere", async () => {
-      // A pipelined read can fail when its leader changes, so the groups must first reach their preferred leaders.
-      await withPaxlockCluster({ args: ["--groups", String(GROUPS)] }, async (cluster) => {
-        const client = await cluster.node(2).client();
-        const commands: string[][] = [];
-        for (let index = 0; index < 200; index += 1) {
-          commands.push(["INCR", `counter${index % 5}`], ["GET", `counter${index % 5}`]);
-        }
-
-        const replies = await client.pipeline(commands);
-
-        for (let index = 0; index < 200; index += 1) {
-          const expected = Math.floor(index / 5) + 1;
-          assert.is(replies[index * 2], expected);
-          assert.is(replies[index * 2 + 1], String(expected));
-        }
-      });
-    });
-
     test("scripts that one node loads run through every other", async () => {
       await withCluster(async (cluster) => {
         const one = await cluster.node(1).client();
@@ -104,21 +82,6 @@ suite(
         await insist(one, "SET", "a", "value");
 
         assert.is(await two.call("EVALSHA", sha, "1", "a"), "value");
-      });
-    });
-
-    test("SCRIPT EXISTS immediately reflects loads, evaluations and flushes on another node", async () => {
-      await withPaxlockCluster({ args: ["--groups", String(GROUPS)] }, async (cluster) => {
-        const [one, two] = [await cluster.node(1).client(), await cluster.node(2).client()];
-        for (let round = 0; round < 50; round += 1) {
-          const body = `return ${round}`;
-          const sha = String(await insist(one, "SCRIPT", "LOAD", body));
-          assert.equal(await insist(two, "SCRIPT", "EXISTS", sha.toUpperCase(), "no"), [1, 0]);
-          await insist(one, "SCRIPT", "FLUSH");
-          assert.equal(await insist(two, "SCRIPT", "EXISTS", sha), [0]);
-          await insist(one, "EVAL", body, "1", `key${round}`);
-          assert.equal(await insist(two, "SCRIPT", "EXISTS", sha), [1]);
-        }
       });
     });
 
@@ -167,6 +130,46 @@ suite(
         const possible = reply.message.startsWith("UNKNOWN") ? ["me", "you"] : ["me"];
         assert.ok(possible.includes(String(found)), String(found));
       });
+    });
+  },
+  { timeoutMs: 120_000 },
+);
+
+/** A pipelined read can fail when its leader changes, so the groups must first reach their preferred leaders. */
+const settledCluster = shareCluster({ args: ["--groups", String(GROUPS)] });
+
+suite(
+  "cluster/three settled nodes",
+  (test) => {
+    test("a pipeline through one node keeps its order over groups led elsewhere", async () => {
+      const cluster = await settledCluster();
+      const client = await cluster.node(2).client();
+      const commands: string[][] = [];
+      for (let index = 0; index < 200; index += 1) {
+        commands.push(["INCR", `counter${index % 5}`], ["GET", `counter${index % 5}`]);
+      }
+
+      const replies = await client.pipeline(commands);
+
+      for (let index = 0; index < 200; index += 1) {
+        const expected = Math.floor(index / 5) + 1;
+        assert.is(replies[index * 2], expected);
+        assert.is(replies[index * 2 + 1], String(expected));
+      }
+    });
+
+    test("SCRIPT EXISTS immediately reflects loads, evaluations and flushes on another node", async () => {
+      const cluster = await settledCluster();
+      const [one, two] = [await cluster.node(1).client(), await cluster.node(2).client()];
+      for (let round = 0; round < 50; round += 1) {
+        const body = `return ${round}`;
+        const sha = String(await insist(one, "SCRIPT", "LOAD", body));
+        assert.equal(await insist(two, "SCRIPT", "EXISTS", sha.toUpperCase(), "no"), [1, 0]);
+        await insist(one, "SCRIPT", "FLUSH");
+        assert.equal(await insist(two, "SCRIPT", "EXISTS", sha), [0]);
+        await insist(one, "EVAL", body, "1", `key${round}`);
+        assert.equal(await insist(two, "SCRIPT", "EXISTS", sha), [1]);
+      }
     });
   },
   { timeoutMs: 120_000 },
