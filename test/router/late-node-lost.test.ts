@@ -12,6 +12,13 @@ function bind(world: ClusterWorld, node: TestNode, key: string): void {
   assert.match(answer.told, /^\d+$/);
 }
 
+function forwardedKinds(node: TestNode): string[] {
+  return node.sent
+    .flatMap(({ messages }) => messages)
+    .flatMap((message) => (message.kind === "forward" ? message.requests : []))
+    .map(({ operation }) => operation.kind);
+}
+
 suite("router/late-node-lost", (test) => {
   for (const [fault, awayMs, leadsAgain] of [
     ["cut off", 1_000, false],
@@ -41,6 +48,8 @@ suite("router/late-node-lost", (test) => {
       const second = new LockClient(leader).ask(acquire("0new", "second", { waitMs: 0 }));
       world.answered(second);
       assert.is(holderOf(world, "0new"), "first");
+      // This release ignores a forwarded loss, but a leader of an older release applies it.
+      assert.not(forwardedKinds(leader).includes("lock-node-lost"), "the loss was forwarded");
     });
   }
 
