@@ -22,9 +22,9 @@ export const LINK_ACCEPTED = "+OK\r\n";
  * The revisions of the frames. A link uses the lower revision of its two sides. A frame, field, flag or enum value may
  * be sent only if the link's revision has it, because decoders are strict.
  */
-export const REVISIONS = { v0_11: 1, v0_13: 2, loginBarrier: 3 } as const;
+export const REVISIONS = { v0_11: 1, v0_13: 2, loginBarrier: 3, v0_14: 4 } as const;
 
-export const LATEST_REVISION: number = REVISIONS.loginBarrier;
+export const LATEST_REVISION: number = REVISIONS.v0_14;
 
 /** The largest payload of a `data` frame. */
 export const DATA_BYTES_MAX = 32 * 1024;

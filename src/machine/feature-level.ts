@@ -256,6 +256,10 @@ export const FEATURES = {
   stableSlotTable: 16,
   /** A quarantined node disconnects the clients with bound locks. This depends on its release, and not on the level in use. */
   quarantinedSessions: 16,
+
+  // Level 17.
+  /** The first vote on a Redlock port takes the lock, and excludes other values and database 0. */
+  firstVote: 17,
 } as const;
 
 /** The highest feature level that this build supports. */

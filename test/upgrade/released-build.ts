@@ -33,6 +33,13 @@ export const RELEASE_0_12: ReleasedCommit = {
   featureLevel: 15,
 };
 
+/** The last release whose links have revision 3. */
+export const RELEASE_0_13: ReleasedCommit = {
+  commit: "b4b2c1646de362e491e8f9bfe49c608b7d338700",
+  version: "0.13.0",
+  featureLevel: 16,
+};
+
 /** Rolling upgrades start from the last release of each feature level. An upgrade from an older one skips levels. */
 export const UPGRADED_RELEASES: readonly ReleasedCommit[] = [
   { commit: "2a02a51201435c94a10eb27e55de747d94602e9a", version: "0.1.0", featureLevel: 4 },
@@ -47,6 +54,7 @@ export const UPGRADED_RELEASES: readonly ReleasedCommit[] = [
   { commit: "b2a201a4a6308c1323faae1a807e92abfe944e7f", version: "0.10.1", featureLevel: 13 },
   { commit: "76b174c93f0dc357c18fe875f9751b6ec5bc819c", version: "0.11.0", featureLevel: 14 },
   RELEASE_0_12,
+  RELEASE_0_13,
 ];
 
 /** The baseline of the cost benchmark. It may have the same feature level as this build. */

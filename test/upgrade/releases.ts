@@ -27,4 +27,5 @@ export const RELEASES: readonly Release[] = [
   { version: "0.11.0", featureLevel: 14, directoryFormat: 5 },
   { version: "0.12.0", featureLevel: 15, directoryFormat: 5 },
   { version: "0.13.0", featureLevel: 16, directoryFormat: 5 },
+  { version: "0.14.0", featureLevel: 17, directoryFormat: 5 },
 ];
