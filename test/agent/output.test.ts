@@ -1,15 +1,13 @@
 /** The way of a stream's output from the node's outbox to the application. */
 import * as assert from "uvu/assert";
-import type { NodeFrame } from "../../src/agent/frames.ts";
+import type { NodeFrame, OutFrame } from "../../src/agent/frames.ts";
 import {
-  decodeNodeFrame,
-  FrameSplitter,
   PART_BYTES_MAX,
   REVISIONS,
+  STATE_BYTES_MAX,
   WINDOW_BYTES,
 } from "../../src/agent/frames.ts";
 import { StreamOutput } from "../../src/agent/stream-output.ts";
-import { present } from "../../src/base/assert.ts";
 import { AGENT_OUTPUT_BYTES_MAX } from "../../src/base/limits.ts";
 import { StreamOutbox } from "../../src/server/streams/stream-outbox.ts";
 import { suite } from "../support/suite.ts";
@@ -24,15 +22,12 @@ function connected(revision: number, usedBytes = 0) {
   const [sent, received]: [Uint8Array[], Uint8Array[]] = [[], []];
   const total = { bytes: usedBytes };
   let isReading = false;
-  const outbox = new StreamOutbox({
+  const link = {
     revision,
-    send: (frame) => void inTransit.push(frame),
-    sendEncoded: (frames) =>
-      void new FrameSplitter(Infinity).push(
-        frames,
-        (body) => inTransit.push(present(decodeNodeFrame(body), "a valid frame")) > 0,
-      ),
-  });
+    isCongested: false,
+    send: (frame: NodeFrame) => void inTransit.push(frame),
+  };
+  const outbox = new StreamOutbox(link);
   const write = (bytes: Uint8Array): boolean => (received.push(bytes), isReading);
   const output = new StreamOutput(
     { write, end: ignore, close: ignore, destroy: ignore, pause: ignore, resume: ignore },
@@ -48,14 +43,15 @@ function connected(revision: number, usedBytes = 0) {
     }
   };
   return {
-    ...{ outbox, output, total, inTransit, deliver },
+    ...{ link, outbox, output, total, inTransit, deliver },
     receivedBytes: () => Buffer.concat(received).length,
-    send: (length: number): void => {
+    send: (length: number, more: Partial<OutFrame> = {}): void => {
       const bytes = Buffer.alloc(length, `reply ${sent.length}...`);
       sent.push(bytes);
       outbox.send({
         ...{ kind: "out", handle: 1, answered: 0, restart: 0, state: null, cursor: null },
         ...{ isResumable: true, isListening: false, bytes },
+        ...more,
       });
     },
     read: (): void => {
@@ -83,6 +79,34 @@ suite("agent: output", (test) => {
       stream.read();
     });
   }
+
+  test("waiting replies share the latest state and cursor, which count as output", () => {
+    const stream = connected(REVISIONS.v0_11);
+    stream.send(WINDOW_BYTES);
+    const [state, cursor] = [new Uint8Array(STATE_BYTES_MAX).fill(1), Uint8Array.of(2)];
+    for (let count = 0; count < 1_000; count += 1)
+      stream.send(35, { state: new Uint8Array(STATE_BYTES_MAX), cursor: Uint8Array.of(1) });
+    stream.send(35, { state, cursor });
+    stream.send(0, { answered: 7, isResumable: false });
+    assert.is(stream.outbox.excessBytes, 1_001 * 35 + STATE_BYTES_MAX + 1);
+
+    stream.outbox.credited(WINDOW_BYTES);
+    const [, frame, ...others] = stream.inTransit as OutFrame[];
+    assert.ok(frame?.state === state && frame.cursor === cursor);
+    assert.equal([frame.answered, frame.isResumable, others], [7, false, []]);
+  });
+
+  test("states do not pile up in a link that the agent does not read", () => {
+    const stream = connected(REVISIONS.v0_13);
+    stream.link.isCongested = true;
+    for (let count = 0; count < 100; count += 1) stream.send(5, { state: new Uint8Array(1_000) });
+    assert.is(stream.inTransit.length, 0);
+
+    stream.link.isCongested = false;
+    stream.outbox.credited(0);
+    assert.is(stream.inTransit.length, 1);
+    stream.read();
+  });
 
   test("a large reply puts one window on the link, and a move leaves nothing of it behind", () => {
     const stream = connected(REVISIONS.v0_13);

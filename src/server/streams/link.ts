@@ -50,6 +50,7 @@ export class Link implements StreamCarrier {
   #lastHandle = 0;
   #isAdmitted = false;
   #isWatched = false;
+  #isCongested = false;
   #isFlushWanted = false;
   #hasAnsweredProbe = false;
   #isClosed = false;
@@ -63,7 +64,7 @@ export class Link implements StreamCarrier {
     this.heardAtMs = host.nowMs();
     socket.removeAllListeners("data");
     readDirectly(socket, (chunk) => this.#received(chunk));
-    socket.on("drain", () => socket.resume());
+    socket.on("drain", () => this.#drained());
     socket.on("end", () => this.close(null));
     socket.on("close", () => this.close(null));
     this.#writer.bytes(Buffer.from(LINK_ACCEPTED, "latin1"));
@@ -77,10 +78,8 @@ export class Link implements StreamCarrier {
     this.#wantFlush();
   }
 
-  sendEncoded(frames: Uint8Array): void {
-    if (this.#isClosed) return;
-    this.#writer.bytes(frames);
-    this.#wantFlush();
+  get isCongested(): boolean {
+    return this.#isCongested;
   }
 
   /** Writes a status without waiting for the end of the event loop iteration, which may be long. */
@@ -143,7 +142,16 @@ export class Link implements StreamCarrier {
     writeDirectly(this.socket, this.#descriptor, Buffer.from(this.#writer.written()));
     this.#writer.reset();
     // Without the agent's credit, the streams soon reach their own limits.
-    if (this.socket.writableLength >= OUTPUT_PAUSE_BYTES) this.socket.pause();
+    if (this.socket.writableLength < OUTPUT_PAUSE_BYTES) return;
+    this.#isCongested = true;
+    this.socket.pause();
+  }
+
+  #drained(): void {
+    if (!this.#isCongested) return;
+    this.#isCongested = false;
+    this.socket.resume();
+    for (const stream of [...this.streams.values()]) stream.socket.credited(0);
   }
 
   #wantFlush(): void {

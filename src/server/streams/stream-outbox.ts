@@ -1,24 +1,32 @@
 /** Keeps a stream's output on the node while the agent's window is full, so that it cannot fill the agent or the link. */
 import type { NodeFrame, OutFrame, PartFrame } from "../../agent/frames.ts";
-import { PART_BYTES_MAX, REVISIONS, WINDOW_BYTES, writeFrame } from "../../agent/frames.ts";
+import { PART_BYTES_MAX, REVISIONS, WINDOW_BYTES } from "../../agent/frames.ts";
 import { ByteWriter } from "../../base/bytes.ts";
 
 export interface OutboxLink {
   /** The revision of the frames that both sides know. It is final before the first stream opens. */
   readonly revision: number;
+  /** True while the agent does not read the link. Its streams get a credit of 0 when that ends. */
+  readonly isCongested: boolean;
   send(frame: NodeFrame): void;
-  sendEncoded(frames: Uint8Array): void;
 }
 
-/** Frames wait in their encoding, because an object for each small message would multiply their memory. */
+const NOTHING = new Uint8Array(0);
+
+/**
+ * Consecutive `out` frames wait as one, with the latest state and cursor. A state can be a thousand times as large as
+ * its reply, and an object for each small message would multiply their memory.
+ */
 interface Batch {
-  readonly frames: ByteWriter;
-  outputBytes: number;
+  /** The frame, except for its bytes. */
+  head: OutFrame | PartFrame;
+  readonly bytes: ByteWriter;
 }
 
 export class StreamOutbox {
   readonly #link: OutboxLink;
   #batches: Batch[] = [];
+  /** The size of the batches, including their states and cursors. */
   #waitingBytes = 0;
   #uncreditedBytes = 0;
 
@@ -52,9 +60,9 @@ export class StreamOutbox {
     while (this.#uncreditedBytes < WINDOW_BYTES) {
       const batch = this.#batches.shift();
       if (batch === undefined) break;
-      this.#waitingBytes -= batch.outputBytes;
-      this.#uncreditedBytes += batch.outputBytes;
-      this.#link.sendEncoded(batch.frames.written());
+      this.#waitingBytes -= sizeOf(batch);
+      this.#uncreditedBytes += batch.bytes.length;
+      this.#link.send({ ...batch.head, bytes: batch.bytes.written() });
     }
     return true;
   }
@@ -66,17 +74,32 @@ export class StreamOutbox {
 
   #add(frame: OutFrame | PartFrame): void {
     const { length } = frame.bytes;
-    if (this.isEmpty && (this.#uncreditedBytes < WINDOW_BYTES || length === 0)) {
+    if (this.isEmpty && (length === 0 || this.#hasRoomFor(frame))) {
       this.#uncreditedBytes += length;
       return this.#link.send(frame);
     }
     let batch = this.#batches.at(-1);
-    if (batch === undefined || (length > 0 && batch.frames.length + length > PART_BYTES_MAX)) {
-      batch = { frames: new ByteWriter(), outputBytes: 0 };
+    const fits = length === 0 || (batch?.bytes.length ?? 0) + length <= PART_BYTES_MAX;
+    if (batch?.head.kind === "out" && frame.kind === "out" && fits) {
+      this.#waitingBytes -= sizeOf(batch);
+      const [state, cursor] = [frame.state ?? batch.head.state, frame.cursor ?? batch.head.cursor];
+      batch.head = { ...frame, state, cursor, bytes: NOTHING };
+    } else {
+      batch = { head: { ...frame, bytes: NOTHING }, bytes: new ByteWriter() };
       this.#batches.push(batch);
     }
-    writeFrame(batch.frames, frame);
-    batch.outputBytes += length;
-    this.#waitingBytes += length;
+    batch.bytes.bytes(frame.bytes);
+    this.#waitingBytes += sizeOf(batch);
   }
+
+  /** The window does not count states, so they must not pile up in the link either. */
+  #hasRoomFor(frame: OutFrame | PartFrame): boolean {
+    if (this.#uncreditedBytes >= WINDOW_BYTES) return false;
+    return frame.kind === "part" || frame.state === null || !this.#link.isCongested;
+  }
+}
+
+function sizeOf({ head, bytes }: Batch): number {
+  if (head.kind === "part") return bytes.length;
+  return bytes.length + (head.state?.length ?? 0) + (head.cursor?.length ?? 0);
 }
