@@ -411,6 +411,11 @@ export const HOLDER_AWAY = errorReply(
     "again when the session has ended",
 );
 
+/** The reply to LOCK.CHECK and LOCK.TICKET for a bound hold that may end within the grace period [L19]. */
+export const HOLD_ENDING = errorReply(
+  "TRYAGAIN the lock is bound to a disconnected session, and ends unless that session is resumed in time",
+);
+
 /** The error for a reentrant request whose BIND setting differs from that of the owner's existing holds. */
 export const HOLDS_AT_ODDS = errorReply(
   "ERR the owner's holds would end apart; take all of them with BIND over one connection, or all " +

@@ -260,6 +260,8 @@ export const FEATURES = {
   // Level 17.
   /** The first vote on a Redlock port takes the lock, and excludes other values and database 0. */
   firstVote: 17,
+  /** LOCK.TICKET, and LOCK.CHECK in a script or transaction, do not confirm a hold whose session is ending. */
+  endingHolds: 17,
 } as const;
 
 /** The highest feature level that this build supports. */

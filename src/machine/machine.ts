@@ -290,6 +290,7 @@ export class Machine {
     const nowMs = Math.max(context.nowMs, this.#state.nowMs);
     this.#keyspace.begin({ nowMs, wallMs: context.wallMs }, true);
     this.#keyspace.sawDue = false;
+    this.#keyspace.locks.sessions.sawBoundHold = false;
     const { work } = this.#keyspace;
     work.comparisonsLeft = PATTERN_COMPARISONS_MAX;
     const reply = this.#executor.execute(operation);
@@ -318,6 +319,11 @@ export class Machine {
   /** True if the last {@link read} found an overdue key. */
   get sawDue(): boolean {
     return this.#keyspace.sawDue;
+  }
+
+  /** True if the last {@link read} checked a hold that is bound to a session. */
+  get sawBoundHold(): boolean {
+    return this.#keyspace.locks.sessions.sawBoundHold;
   }
 
   /**

@@ -50,6 +50,8 @@ export class Batch {
   bytes = 0;
   /** True if an operation may change the script cache. */
   changesScripts = false;
+  /** True if an operation may start the grace period of a session. */
+  endsSessions = false;
   /** The number of reads that the batch had when it was last proposed. */
   proposedReads = 0;
   #isClaimed = false;
@@ -63,6 +65,8 @@ export class Batch {
   add(operation: Operation, sink: ReplySink): number {
     this.operations.push(operation);
     this.sinks.push(sink);
+    const { kind } = operation;
+    if (kind === "lock-session-end" || kind === "lock-node-lost") this.endsSessions = true;
     const { context } = sink;
     const client = context?.client ?? "";
     const name = context?.name ?? null;

@@ -76,7 +76,7 @@ export class LeaderReads {
     meter.count(operation);
     // Only a turn of the replica loop renews the budget, and these reads cause none.
     if (this.#budget.isHalfSpent) this.#context.wake();
-    return this.hasLease() && !this.#sawExpiredKey ? reply : undefined;
+    return this.hasLease() && !this.#needsEntry ? reply : undefined;
   }
 
   /** Returns true if the read has joined a batch. */
@@ -89,7 +89,7 @@ export class LeaderReads {
       return true;
     }
     const reply = mayRead ? this.#readIfAffordable(operation) : undefined;
-    if (reply === undefined || this.#sawExpiredKey) {
+    if (reply === undefined || this.#needsEntry) {
       this.#proposals.building().addRead(operation, sink);
       return true;
     }
@@ -183,7 +183,7 @@ export class LeaderReads {
   }
 
   /**
-   * Adds a read to a batch in flight, unless a trial shows that it needs a new entry to expire a key. The trial cannot
+   * Adds a read to a batch in flight, unless a trial shows that it needs a new entry. The trial cannot
    * see a TTL that an unapplied entry sets. If that TTL has run out, the read returns the key with no time left.
    */
   #join(batch: Batch | null, operation: Operation, sink: ReplySink): void {
@@ -191,7 +191,7 @@ export class LeaderReads {
       batch === null ||
       batch.closedToReads ||
       this.#readIfAffordable(operation, "trialRead") === undefined ||
-      this.#sawExpiredKey
+      this.#needsEntry
     ) {
       this.#proposals.building().addRead(operation, sink);
       return;
@@ -235,8 +235,13 @@ export class LeaderReads {
   /**
    * True if the last read found a key whose TTL has run out. Such a read waits for an entry that deletes the key, so that
    * the key cannot reappear under the next leader. While no entry can be stored, reads still return the key.
+   *
+   * [L19] A check of a bound hold also follows any pending end of a session, whose grace period counts from the entry's
+   * timestamp and not from its commit.
    */
-  get #sawExpiredKey(): boolean {
-    return this.#group.machine.sawDue && this.#group.diskRefusal === null;
+  get #needsEntry(): boolean {
+    const { machine } = this.#group;
+    if (machine.sawBoundHold && this.#proposals.endsSessions) return true;
+    return machine.sawDue && this.#group.diskRefusal === null;
   }
 }

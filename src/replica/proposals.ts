@@ -126,6 +126,14 @@ export class Proposals {
     return this.hasLost || this.hasUndecided || this.#waiting.some((batch) => batch.hasLocal);
   }
 
+  /** True if a batch that is not applied yet may start the grace period of a session. */
+  get endsSessions(): boolean {
+    return (
+      this.#inFlight.some(({ batch }) => batch.endsSessions) ||
+      this.#waiting.some((batch) => batch.endsSessions)
+    );
+  }
+
   /** The batch that holds the newest operation, or null. A read that must follow all writes joins this batch. */
   get newest(): Batch | null {
     return this.#waiting.at(-1) ?? this.#lastProposed;

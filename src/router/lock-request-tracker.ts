@@ -25,6 +25,7 @@ import { ticketId } from "../machine/locks/tickets/ticket-id.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { WaitAnswerMessage } from "../wire/peer-messages.ts";
 import type { BlockedTable } from "./blocked-table.ts";
+import { sendClaim } from "./bound-grant.ts";
 import type { LockSessions } from "./connection-sessions.ts";
 import type { RoutedSink } from "./lane.ts";
 import type { LockCleanups } from "./lock-cleanups.ts";
@@ -103,11 +104,11 @@ export class LockRequestTracker implements RequestHost {
     { group: issuer, ticket }: { readonly group: GroupId; readonly ticket: number },
     sink: RoutedSink,
   ): LockRequest {
-    const { routes, router } = this.context;
+    const { routes } = this.context;
     const group = routes.knows(issuer) ? issuer : 0;
     const request = this.#create(session, group, ticketId(issuer, ticket), sink);
     const claimer = this.#askerOf(request);
-    router.send(issuer, { kind: "lock-ticket", ticket, claimer }, "write", request);
+    sendClaim(this.context, issuer, { kind: "lock-ticket", ticket, claimer }, request);
     return request;
   }
 

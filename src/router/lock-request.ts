@@ -13,6 +13,8 @@
  * and an element is delivered or put back at most once. Withdrawing an NX request releases nothing, so its grant is
  * always passed on to its `NxWait`.
  *
+ * A late grant of a bound lock is delivered only after `bound-grant.ts` has confirmed it [L19].
+ *
  * Another node may deliver the grant of a request with a name, so such a request is never withdrawn in this way. A named
  * wait uses {@link WaitUndo} instead.
  */
@@ -36,6 +38,7 @@ import type { Operation } from "../machine/operation.ts";
 import { isQueued } from "../machine/results.ts";
 import { BlockedRequest } from "./blocked-request.ts";
 import type { BlockedTable, Wait } from "./blocked-table.ts";
+import { confirmBoundGrant, mayBeDeclaredLost } from "./bound-grant.ts";
 import type { LockSessions } from "./connection-sessions.ts";
 import type { Anchor, ClientContext, RoutedSink } from "./lane.ts";
 import type { CleanupOptions, LockCleanups } from "./lock-cleanups.ts";
@@ -98,6 +101,7 @@ const MISSED: Waiting = { kind: "missed" };
 const QUEUED: Waiting = { kind: "queued", grant: null, error: null };
 const ANSWERED: State = { kind: "answered" };
 const SETTLED: State = { kind: "settled" };
+const UNCONFIRMED = { isConfirmed: false };
 
 /** The services that a request uses: see `LockRequestTracker`. */
 export interface RequestHost {
@@ -133,7 +137,7 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
   /** True if the group may queue the request while the client waits. */
   readonly waits: boolean = false;
   readonly deadlineTick: number = 0;
-  /** The boot time at which a request that waits was made. Its lease cannot have started earlier. */
+  /** The boot time at which a bound request, or one that waits, was made. Its lease cannot have started earlier. */
   readonly #askedMs: Millis = 0;
   /** Null if the request can only name one key. */
   readonly #keys: readonly string[] | null = null;
@@ -145,6 +149,8 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
   readonly #undo: WaitUndo | null = null;
   readonly #host: RequestHost;
   #state: State = SENT;
+  /** True while {@link #confirmBound} decides the result. */
+  #isConfirming = false;
   /** The tasks of {@link afterGrantOf}, and the boot time of the latest. */
   #afterGrant: { readonly tasks: (() => void)[]; sinceMs: Millis } | null = null;
 
@@ -173,10 +179,10 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     this.waits = isWait(subject);
     if (hasReceipt(sink.context, subject)) this.name = sink.context?.name ?? null;
     if (this.name?.attempt !== undefined) this.#undo = new WaitUndo(host, this, subject, this.name);
-    if (this.waits) this.#askedMs = host.context.clock.boottimeMs();
     this.deadlineTick = tick + Math.ceil(subject.waitMs / timings.tickMs) + requestTicks;
     if (subject.kind === "element") this.#pop = subject;
     else this.#isBound = subject.bind;
+    if (this.waits || this.#isBound) this.#askedMs = host.context.clock.boottimeMs();
   }
 
   get isQueued(): boolean {
@@ -308,6 +314,7 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     const state = this.#state;
     if (this.#pop !== null) this.withdraw(errors.POP_UNKNOWN);
     else if (state.kind !== "queued" || state.grant === null) this.withdraw(errors.WAIT_UNKNOWN);
+    else if (this.#isBound) this.withdraw(errors.WAIT_DOUBTFUL);
     else this.#grantUnconfirmed(state.grant, errors.WAIT_DOUBTFUL);
   }
 
@@ -377,7 +384,7 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
 
   /** Handles the result of a status check that was sent at the boot time `askedMs`. */
   lookedUp(found: Exclude<RequestState, "moved">, askedMs: Millis): void {
-    if (this.#isUndoing) return;
+    if (this.#isUndoing || this.#isConfirming) return;
     if (found === "unknown") {
       this.#notFound();
       return;
@@ -445,7 +452,7 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
    * Delivers a grant. `isElsewhere` is true if the session was also attached to another node when the lock was
    * granted.
    */
-  #grant(reply: Reply, isElsewhere: boolean): void {
+  #grant(reply: Reply, isElsewhere: boolean, { isConfirmed } = UNCONFIRMED): void {
     const { context, sessions } = this.#host;
     // A cancellation does not undo a pop, and a stopping node would not wait for the lookup of its element.
     if (this.#state.kind === "cancelling" && !this.#isNx && this.#pop === null) {
@@ -453,11 +460,34 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
       return;
     }
     const { hasClient } = this;
+    // An ASYNC request returns a ticket and not a grant.
+    if (!isConfirmed && hasClient && Array.isArray(reply) && this.#isLateAndBound) {
+      this.#confirmBound(reply);
+      return;
+    }
     this.#finish(reply);
     if (hasClient || this.name !== null) return;
     // The grant stays if it ends with the session anyway, or if the client has reconnected and can ask for it again.
     const isKept = this.#isBound || isElsewhere || sessions.isOpen(this.session.id);
     if (this.ticket !== 0 || !isKept) this.#withdrawAfterGrace();
+  }
+
+  /** Delivers a late grant of a bound lock once it is confirmed. If that fails, a wait's next status check starts again. */
+  #confirmBound(reply: readonly Reply[]): void {
+    if (this.#isConfirming) return;
+    const { context } = this.#host;
+    const grant = { reply, sinceMs: context.clock.boottimeMs() };
+    this.#isConfirming = true;
+    if (this.waits) this.#markArrived();
+    this.#holdBack(grant);
+    confirmBoundGrant(context, this, reply, (outcome) => {
+      this.#isConfirming = false;
+      if (this.isFinished || this.#state.kind === "cancelling") return;
+      const current = outcome === "held" ? this.#current(reply, grant.sinceMs) : null;
+      if (current !== null) this.#grant(current, false, { isConfirmed: true });
+      else if (!this.waits) this.withdraw(errors.WAIT_UNKNOWN);
+      else if (outcome !== "unknown") this.withdraw(errors.WAIT_DOUBTFUL);
+    });
   }
 
   /**
@@ -477,12 +507,9 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     return isPrompt ? reply : this.#remainderOf({ reply, sinceMs: askedMs });
   }
 
-  /** Returns the grant with its lease shortened by the delay, or null if the grant may have ended. */
+  /** Returns the grant with its lease shortened by the delay, or null if the lease may have ended. */
   #remainderOf({ reply, sinceMs }: HeldBackGrant): Reply {
-    const { clock, timings } = this.#host.context;
-    const lateMs = Math.ceil(clock.boottimeMs() - sinceMs);
-    // After this long, the other nodes may have ended this node's sessions and released their bound locks.
-    if (this.#isBound && lateMs >= timings.sessionTimeoutMs) return null;
+    const lateMs = Math.ceil(this.#host.context.clock.boottimeMs() - sinceMs);
     return grantAfter(reply, lateMs) ?? (this.#isNx ? spentGrant(reply) : null);
   }
 
@@ -562,7 +589,7 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     const grant = wasTooLate && this.#state.kind === "cancelling" ? this.#state.grant : null;
     const kept = grant === null ? null : this.#remainderOf(grant);
     if (kept === null) this.#answer(null);
-    else this.#finish(kept);
+    else this.#finish(this.#isLateAndBound ? errors.WAIT_UNKNOWN : kept);
   }
 
   /** Checks whether a pop got an element, after its cancellation arrived too late. */
@@ -634,6 +661,11 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     this.#host.table.removeWait(this);
     this.replyToClient(reply);
     if (this.#afterGrant !== null) this.runAfterGrant(Infinity);
+  }
+
+  /** True if a grant may belong to a session that the leader is ending. */
+  get #isLateAndBound(): boolean {
+    return this.#isBound && mayBeDeclaredLost(this.#host.context, this.#askedMs);
   }
 
   get #isNx(): boolean {

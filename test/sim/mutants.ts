@@ -307,6 +307,34 @@ export const MUTANTS: readonly Mutant[] = [
     scenario: { file: "router/late-node-lost.test.ts", title: "spares a returned node" },
   },
   {
+    title: "a late grant of a bound lock is delivered without confirmation",
+    file: "router/lock-request.ts",
+    find: "if (!isConfirmed && hasClient &&",
+    replace: "if (false && hasClient &&",
+    scenario: { file: "router/bound-grant.test.ts", title: "a waiter whose node returns" },
+  },
+  {
+    title: "a hold whose session is ending is confirmed",
+    file: "machine/locks/sessions.ts",
+    find: "return session.deadlineMs !== 0 && (reading",
+    replace: "return false && (reading",
+    scenario: { file: "router/bound-grant.test.ts", title: "fails at any node" },
+  },
+  {
+    title: "LOCK.CHECK overtakes the proposed end of a session",
+    file: "replica/leader-reads.ts",
+    find: "if (machine.sawBoundHold && this.#proposals.endsSessions) return true;",
+    replace: "",
+    scenario: { file: "router/bound-grant.test.ts", title: "follows the end of a session" },
+  },
+  {
+    title: "the late claim of a ticket is delivered",
+    file: "router/bound-grant.ts",
+    find: "if (isLate && attempt",
+    replace: "if (false && attempt",
+    scenario: { file: "router/bound-grant.test.ts", title: "the late claim of a ticket" },
+  },
+  {
     title: "a shared vote is sent before the leader's fsync",
     file: "paxos/leadership.ts",
     // The guard of reads starts at once too, so that only the loss of the entry can reveal the bug.
@@ -623,8 +651,8 @@ export const MUTANTS: readonly Mutant[] = [
     title: "reads are served without a lease",
     seed: "g",
     file: "replica/leader-reads.ts",
-    find: "return this.hasLease() && !this.#sawExpiredKey ? reply : undefined;",
-    replace: "return this.#sawExpiredKey ? undefined : reply;",
+    find: "return this.hasLease() && !this.#needsEntry ? reply : undefined;",
+    replace: "return this.#needsEntry ? undefined : reply;",
     known: "g-32",
   },
   {

@@ -43,6 +43,7 @@ type Of<Kind extends Operation["kind"]> = Extract<Operation, { kind: Kind }>;
 type Numberable = Of<"lock-acquire" | "lock-acquire-all" | "lock-renew" | "lock-release">;
 
 const QUEUE_FULL: Expected = { kind: "refusal", code: "QUEUEFULL" };
+const HOLD_ENDING: Expected = { kind: "refusal", code: "TRYAGAIN" };
 
 const TICKET_KEPT_MS = 60_000;
 const BREAK_KEPT_MS = 3_600_000;
@@ -1077,12 +1078,25 @@ export class LockMachineTwin {
     return count;
   }
 
+  /** [L19] True if the hold is bound, and all of its sessions are disconnected. */
+  #isEnding(holder: TwinHolder | null | undefined): boolean {
+    if (holder?.bound !== true) return false;
+    if (!this.#isReading && this.#level < FEATURES.endingHolds) return false;
+    const ids = [holder, ...holder.also].map(({ session }) => session);
+    return !this.#store.state.sessions.some(({ id, endsMs }) => ids.includes(id) && endsMs === 0);
+  }
+
   #ticket({ kind, ticket: id, claimer }: Of<"lock-ticket" | "lock-cancel">): Expected {
     const ticket = this.#store.ticketOf(id);
     if (ticket === undefined) return null;
     const waiter = this.#store.state.waiters.find((one) => one.id === id && one.async);
     const key = this.#store.find(ticket.db, ticket.key);
     const holder = key?.holders.find((one) => one.ticket === id);
+    const told = key?.holders.find(
+      (one) => one.owner === ticket.owner && one.token === ticket.token,
+    );
+    const hasGrant = ticket.state === "granted" || ticket.state === "claimed";
+    if (kind === "lock-ticket" && hasGrant && this.#isEnding(told)) return HOLD_ENDING;
     if (kind === "lock-ticket" && ticket.state === "granted") {
       if (holder !== undefined) {
         holder.ticket = 0;
@@ -1094,10 +1108,10 @@ export class LockMachineTwin {
       }
       this.#store.endTicket(id, "claimed");
     } else if (kind === "lock-ticket" && ticket.state === "claimed") {
-      const told = key?.holders.find(
-        (one) => one.owner === ticket.owner && one.token === ticket.token,
-      );
-      if (told !== undefined) told.request = 0;
+      const isRepeat =
+        this.#level >= FEATURES.endingHolds &&
+        (["node", "boot", "request"] as const).every((name) => told?.[name] === claimer?.[name]);
+      if (told !== undefined && !isRepeat) told.request = 0;
     } else if (kind === "lock-cancel" && ticket.state === "pending" && waiter !== undefined) {
       this.#dismiss(waiter, { kind: "anything" }, "cancelled");
     } else if (kind === "lock-cancel" && ticket.state === "granted") {
@@ -1603,7 +1617,9 @@ export class LockMachineTwin {
       case "lock-check": {
         const { holders = [] } = this.#store.findLock(operation.db, operation.key) ?? {};
         const rights = holders.flatMap((holder) => [holder, this.#store.readerOf(holder)]);
-        return rights.some((one) => String(one?.token) === operation.token) ? 1 : 0;
+        const right = rights.find((one) => String(one?.token) === operation.token);
+        if (this.#isEnding(right)) return HOLD_ENDING;
+        return right === undefined ? 0 : 1;
       }
       case "lock-queue":
         return this.#queueReply(operation);

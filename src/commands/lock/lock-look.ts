@@ -151,7 +151,8 @@ export const lockReadSpecs: readonly CommandSpec[] = [
     ...shape,
     name: "lock.check",
     arity: 3,
-    summary: "Returns 1 if the fencing token belongs to a current holder, and 0 otherwise",
+    summary:
+      "Returns 1 if the fencing token belongs to a current holder, and 0 otherwise. Returns TRYAGAIN while the session of a BIND lock is disconnected",
     since: "0.1.0",
     complexity: "O(N) with N holders",
     arguments: [KEY, { name: "token", type: "string" }],

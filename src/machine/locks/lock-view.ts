@@ -1,6 +1,6 @@
 /** Builds the replies of LOCK.INFO, LOCK.QUEUE, LOCK.GETOPTIONS, LOCK.TOKEN and LOCK.CHECK. */
 import type { MapReply, Reply } from "../../base/reply.ts";
-import { WRONG_TYPE } from "../error-replies.ts";
+import { HOLD_ENDING, WRONG_TYPE } from "../error-replies.ts";
 import { FEATURES } from "../feature-level.ts";
 import type { Item } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
@@ -18,6 +18,7 @@ import type { Lock, LockNotice, LockOptions, Waiter } from "./lock-records.ts";
 import { NO_OPTIONS, Place } from "./lock-records.ts";
 import { lockOf, needsRow } from "./lock-facts.ts";
 import { formatToken } from "./format-token.ts";
+import { isHoldEnding } from "./sessions.ts";
 
 /** LOCK.TOKEN: returns the newest fencing token among the holders, or nil if the lock is free. */
 export function lockToken(keyspace: Keyspace, { db, key }: LockKeyOperation): Reply {
@@ -30,7 +31,7 @@ export function lockToken(keyspace: Keyspace, { db, key }: LockKeyOperation): Re
   return newest === null ? null : tokenText(newest);
 }
 
-/** LOCK.CHECK: returns 1 if the token belongs to a current holder, and 0 otherwise. */
+/** LOCK.CHECK: returns 1 if the token belongs to a current holder, 0 if not, and an error if its session is ending. */
 export function checkToken(keyspace: Keyspace, { db, key, token }: LockCheckOperation): Reply {
   const item = lookupLock(keyspace, db, key);
   if (item === null) return 0;
@@ -39,7 +40,11 @@ export function checkToken(keyspace: Keyspace, { db, key, token }: LockCheckOper
   const lock = lockOf(item);
   const suspended = lock === null ? null : keyspace.locks.holders.suspendedSharedHoldOf(lock);
   const holds = [...(isLegacy ? [item] : holdersOf(item)), suspended];
-  return holds.some((hold) => hold !== null && tokenText(hold) === token) ? 1 : 0;
+  const hold = holds.find((one) => one !== null && tokenText(one) === token) ?? null;
+  if (hold === null) return 0;
+  if (lock === null || !("owner" in hold)) return 1;
+  const holder = lock.sharedHolders?.get(hold.owner) ?? lock.exclusiveHolder;
+  return isHoldEnding(keyspace, hold === suspended ? suspended : holder) ? HOLD_ENDING : 1;
 }
 
 function tokenText(hold: Pick<HolderView, "tokenEpoch" | "tokenCounter">): string {

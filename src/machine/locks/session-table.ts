@@ -22,6 +22,8 @@ export class SessionTable {
   readonly #ledger: LockLedger;
   readonly rows = new RowList<Session>();
   readonly lost: LostSessions;
+  /** Set by a read whose reply depends on whether a bound hold's session is connected. It is not replicated. */
+  sawBoundHold = false;
   readonly #byId = new KeyMap<Session>();
   /** Recently used node descriptions, which new sessions share to save memory. */
   readonly #cachedNodes: SessionNodes[] = [];

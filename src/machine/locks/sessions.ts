@@ -32,6 +32,17 @@ function findLiveSession(keyspace: Keyspace, id: string): Session | null {
   return null;
 }
 
+/**
+ * [L19] True if the hold is bound to a session in its grace period. Call it before confirming a hold to a client, which
+ * then relies on it for a whole grace period.
+ */
+export function isHoldEnding({ locks, reading, level }: Keyspace, holder: Holder | null): boolean {
+  const session = holder?.boundTo ?? null;
+  if (session === null) return false;
+  if (reading) locks.sessions.sawBoundHold = true;
+  return session.deadlineMs !== 0 && (reading || level >= FEATURES.endingHolds);
+}
+
 /** Handles a closed connection. The grace period starts if the session is attached to no other node. */
 export function detachSession(keyspace: Keyspace, operation: LockSessionEndOperation): Reply {
   const { node, boot } = operation;

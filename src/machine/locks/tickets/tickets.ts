@@ -2,6 +2,8 @@
 import { keySlot } from "../../../base/key-slots.ts";
 import type { KeySlot } from "../../../base/key-slots.ts";
 import type { MapReply, Reply } from "../../../base/reply.ts";
+import { HOLD_ENDING } from "../../error-replies.ts";
+import { FEATURES } from "../../feature-level.ts";
 import type { Keyspace } from "../../keyspace/keyspace.ts";
 import { isSameTenant } from "../../namespace.ts";
 import type { Operation } from "../../operation.ts";
@@ -13,6 +15,7 @@ import type { Holder, Ticket, Waiter } from "../lock-records.ts";
 import { lockOf } from "../lock-facts.ts";
 import { formatToken } from "../format-token.ts";
 import { endWaitUngranted } from "../end-wait-ungranted.ts";
+import { isHoldEnding } from "../sessions.ts";
 import { ticketNumber } from "./ticket-id.ts";
 
 /** LOCK.TICKET claims a grant, and LOCK.CANCEL releases an unclaimed one. Both return the ticket's state. */
@@ -28,6 +31,7 @@ export function ticket(keyspace: Keyspace, operation: LockTicketOperation): Repl
   }
   const found = locks.tickets.byNumber.get(number);
   if (found === undefined) return null;
+  if (operation.kind === "lock-ticket" && isGrantEnding(keyspace, found)) return HOLD_ENDING;
   if (found.state === "granted") settleGrant(keyspace, found, operation);
   else if (nowMs > found.deadlineMs) {
     locks.tickets.forget(found);
@@ -35,7 +39,8 @@ export function ticket(keyspace: Keyspace, operation: LockTicketOperation): Repl
   } else if (found.state === "claimed" && operation.kind === "lock-ticket") {
     // The client may rely on the grant after this reply, so cancelling a request must no longer release it.
     const holder = grantOfTicket(keyspace, found)?.holder ?? null;
-    if (holder !== null) locks.holders.clearRequest(holder);
+    if (holder !== null && !isRepeatOfNode(keyspace, holder, operation))
+      locks.holders.clearRequest(holder);
   }
   return ticketReply(keyspace, found);
 }
@@ -62,6 +67,24 @@ export function findTicketOperation(id: number): Operation {
 export function slotOfTicket(keyspace: Keyspace, id: number): KeySlot | null {
   const found = lockOfTicket(keyspace, id);
   return found === null ? null : keySlot(found.db, found.key);
+}
+
+/** True if the request that has claimed the hold is sent again, because its client has not received the late reply. */
+function isRepeatOfNode(
+  { level }: Keyspace,
+  holder: Holder,
+  { claimer }: LockTicketOperation,
+): boolean {
+  if (claimer === undefined || level < FEATURES.endingHolds) return false;
+  const { node, boot, request } = claimer;
+  return holder.request === request && holder.node === node && holder.boot === boot;
+}
+
+function isGrantEnding(keyspace: Keyspace, found: Ticket): boolean {
+  // The lookup can end a hold, which it must not do earlier than in older releases.
+  if (keyspace.level < FEATURES.endingHolds || keyspace.nowMs > found.deadlineMs) return false;
+  if (found.state !== "granted" && found.state !== "claimed") return false;
+  return isHoldEnding(keyspace, grantOfTicket(keyspace, found)?.holder ?? null);
 }
 
 /** Claims a granted ticket, or releases its grant if it is cancelled or overdue. */
