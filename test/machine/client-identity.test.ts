@@ -6,7 +6,7 @@ import type { Reply } from "../../src/base/reply.ts";
 import { isError, OK } from "../../src/base/reply.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { Operation } from "../../src/machine/operation.ts";
-import { bytesOf } from "../../src/machine/state-bytes.ts";
+import { bytesOf, memoryCeiling } from "../../src/machine/state-bytes.ts";
 import { suite } from "../support/suite.ts";
 import { asking, askingAll, field, LockRig, SHARED, WAIT } from "./locks/lock-rig.ts";
 import { Disk, evaluation, lock, many, mset, one, rename, set } from "./machine-fixture.ts";
@@ -209,7 +209,8 @@ suite("machine/client-identity", (test) => {
             const hasReserve =
               level === FEATURES.releaseReserve &&
               ["eval", "lock-acquire"].includes(operation.kind);
-            if (!hasReserve) assert.ok(rig.machine.inspect.stateBytes <= bytesMax);
+            const ceiling = hasReserve ? memoryCeiling(stateBytesMax) : bytesMax;
+            assert.ok(rig.machine.inspect.stateBytes <= ceiling);
             if (isSaved) disk.write(rig.machine);
           }
           disk.write(rig.machine);
