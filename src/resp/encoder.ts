@@ -23,6 +23,7 @@
  * write is cheap.
  */
 import { assert, present, unreachable } from "../base/assert.ts";
+import { cText } from "../base/bytes.ts";
 import type { Reply } from "../base/reply.ts";
 import { OK } from "../base/reply.ts";
 import { formatDouble } from "./double.ts";
@@ -199,9 +200,9 @@ export class ReplyWriter {
       this.#bulk(text);
       return;
     }
-    assert(format.length === 3, "the format of a verbatim string has three letters");
     this.#header(0x3d, text.length + 4);
-    this.#ascii(`${format}:`);
+    // A script may return any format. Like Redis, cut it at a NUL or after three bytes, and pad it with spaces.
+    this.#ascii(`${cText(format, 3).padEnd(3)}:`);
     this.#text(text);
     this.#ascii("\r\n");
   }

@@ -124,6 +124,13 @@ const vectors: readonly ReplyVector[] = [
     resp2: "$31\r\n# Server\r\nredis_version:7.2.4\r\n\r\n",
     resp3: "=35\r\ntxt:# Server\r\nredis_version:7.2.4\r\n\r\n",
   },
+  // Redis 7.0 and 8.8 return these bytes for a script's verbatim string.
+  ...Object.entries({ json: "jso", a: "a  ", "": "   ", "a\0b": "a  " }).map(([format, sent]) => ({
+    title: `a verbatim string with the format ${JSON.stringify(format)}`,
+    reply: { kind: "verbatim", format, text: "x" } as const,
+    resp2: "$1\r\nx\r\n",
+    resp3: `=5\r\n${sent}:x\r\n`,
+  })),
 ];
 
 suite("resp/encoder vectors", (test) => {
