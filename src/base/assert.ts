@@ -1,13 +1,13 @@
 /**
  * Assertions.
  *
- * A broken invariant is a bug. It throws {@link BugError}, which must never be caught, because the replicated
+ * A broken invariant is a bug. It throws {@link BugError}, which stops the process, because the replicated
  * state can no longer be trusted. Expected failures, such as bad input or a full disk, are returned as
- * values. `server/planning-failure.ts` describes the only place where unexpected exceptions do not stop the
+ * values. `server/request-failure.ts` describes the only places where unexpected exceptions do not stop the
  * process.
  */
 
-/** A broken invariant. Never thrown for bad input; never caught, except to end the process. */
+/** A broken invariant. Never thrown for bad input, and never caught around code that uses shared state. */
 export class BugError extends Error {
   override readonly name = "BugError";
 }

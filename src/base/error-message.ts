@@ -11,3 +11,8 @@ export function errorMessage(error: Error): string {
   );
   return [...new Set(messages)].join(", ");
 }
+
+/** Describes an unexpected exception for the log. */
+export function stackOf(thrown: unknown): string {
+  return thrown instanceof Error ? (thrown.stack ?? thrown.message) : String(thrown);
+}

@@ -45,8 +45,8 @@ export interface ErrorReply {
 export type ErrorCause =
   /** The operation had no effect, and a retry may succeed. */
   | { readonly type: "transient" }
-  /** The operation may have taken effect, or may still do so. */
-  | { readonly type: "unknown-outcome" }
+  /** The operation may have taken effect, or may still do so. `isBug` makes the node close the client's connection. */
+  | { readonly type: "unknown-outcome"; readonly isBug?: true }
   /** The operation had no effect, because the group does not own a slot that it needs. */
   | { readonly type: "moved"; readonly neededSlot: number | null }
   /** The operation had no effect, and its receipt stops every other copy: see `machine/receipts/`. */

@@ -15,6 +15,8 @@ export interface ServerStatistics {
   readonly inputBytes: number;
   readonly outputBytes: number;
   readonly errorReplies: number;
+  /** The requests that have met a bug, which closed their connections. */
+  readonly internalErrors: number;
   readonly expiredKeys: number;
   readonly keyspaceHits: number;
   readonly keyspaceMisses: number;

@@ -7,6 +7,7 @@
  *     peers ───▶ inbox ──▶ Replica, GroupClient, Admin, ...
  */
 import { assert, present } from "../base/assert.ts";
+import { stackOf } from "../base/error-message.ts";
 import type { GroupId, Millis, NodeId } from "../base/ids.ts";
 import {
   BYTES_IN_FLIGHT_MAX,
@@ -16,6 +17,7 @@ import {
   NODE_STATE_BYTES_MAX,
   OPERATIONS_IN_FLIGHT_MAX,
 } from "../base/limits.ts";
+import { WarningThrottle } from "../base/warning-throttle.ts";
 import { COMMIT_LAG_GROUPS_MIN } from "../replica/batching/thresholds.ts";
 import type { Lineage } from "../base/lineage.ts";
 import type { Clock, Scheduler } from "../base/ports.ts";
@@ -195,6 +197,11 @@ export class NodeCore implements NodeContext {
       this.#groups.reduce((level, { summary }) => Math.max(level, summary.level), 0),
     );
     this.outbound = new Outbound(options, pin, (to, messages) => this.#dropped(to, messages));
+    const badReplies = new WarningThrottle();
+    this.outbound.onFailedReply = (to, thrown) => {
+      if (badReplies.allows(this.clock.monotonicMs()))
+        this.onEvent({ kind: "bad-reply", to, stack: stackOf(thrown) });
+    };
     this.replica = new Replica(this, options, this.#replicaHooks());
     this.checks = new ReplicaChecks(this.replica, () => this.#report());
     this.health = new NodeHealth(this, {

@@ -52,6 +52,13 @@ export const UNDECIDED_IN_TIME = errorReply(
     "request timed out; the command may still take effect, so read before you retry",
 );
 
+/** Replaces a reply that a bug has made impossible to build or encode. The client's node then closes the connection. */
+export const REPLY_FAILED = errorReply(
+  "UNKNOWN internal error while preparing the reply; the command may have taken effect, the connection is " +
+    "closed, and a node's log has the details",
+  { type: "unknown-outcome", isBug: true },
+);
+
 export const GIVEN_UP = errorReply(
   "UNKNOWN the outcome is not known: the client closed the connection while the command waited for a " +
     "leader, and it is not sent again",

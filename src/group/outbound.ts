@@ -22,7 +22,9 @@ import { encodePeerBody } from "../wire/peer-codec.ts";
 import type { ForwardedMessage, PeerMessage } from "../wire/peer-messages.ts";
 import { batchLength } from "../wire/peer-messages.ts";
 import { remoteMessageBytes } from "../wire/remote-codec.ts";
+import { encodeReply } from "../wire/reply-codec.ts";
 import { sizeOf } from "../machine/operations/table.ts";
+import { REPLY_FAILED } from "./error-replies.ts";
 import type { LevelPin } from "./level-pin.ts";
 
 /** Called with messages that the transport did not accept. */
@@ -65,6 +67,9 @@ const BODIES_BYTES = 64 * 1024;
 
 export class Outbound {
   readonly pin: LevelPin;
+  /** The number of replies that could not be encoded, and were replaced with an error. */
+  failedReplies = 0;
+  onFailedReply: (to: NodeId, thrown: unknown) => void = () => undefined;
   readonly #transport: Transport | null;
   readonly #storage: Pick<Storage, "logEnd">;
   readonly #onDropped: Dropped;
@@ -261,11 +266,37 @@ export class Outbound {
       messages.unshift({ kind: "log-end", logEnd });
     const writer = this.#writer;
     const start = writer.length;
-    encodePeerBody(writer, messages);
+    try {
+      encodePeerBody(writer, messages);
+    } catch {
+      // This throws again unless the cause was a client's reply.
+      writer.cut(start);
+      encodePeerBody(
+        writer,
+        messages.map((message) => this.#withoutFailingReplies(to, message)),
+      );
+    }
     if (writer.length > BODIES_BYTES / 2) this.#writer = new ByteWriter(BODIES_BYTES);
     const body = writer.buffer().subarray(start, writer.length);
     const taken = this.#transport?.send(to, body) ?? false;
     if (!taken) this.#onDropped(to, messages);
+  }
+
+  /** One client's reply must not stop the leader, see `server/request-failure.ts`. */
+  #withoutFailingReplies(to: NodeId, message: PeerMessage): PeerMessage {
+    const checked = (reply: Reply): Reply => {
+      try {
+        encodeReply(reply);
+        return reply;
+      } catch (thrown) {
+        this.failedReplies += 1;
+        this.onFailedReply(to, thrown);
+        return REPLY_FAILED;
+      }
+    };
+    if (message.kind === "forwarded") return { ...message, replies: message.replies.map(checked) };
+    const isReply = message.kind === "admin-reply" || message.kind === "subscriptions-reply";
+    return isReply ? { ...message, reply: checked(message.reply) } : message;
   }
 }
 

@@ -389,6 +389,11 @@ const ROWS: readonly Row[] = [
     help: "Commands that returned an error",
     read: (server) => [[server.statistics().errorReplies]],
   },
+  {
+    name: "paxlock_internal_errors_total",
+    help: "Requests that met a bug, which closed their connections; the log has the details",
+    read: (server) => [[server.statistics().internalErrors]],
+  },
 ];
 
 /** The help texts of the metrics that are counted as events happen. */

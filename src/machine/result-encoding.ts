@@ -13,6 +13,7 @@ const CAUSES: readonly (readonly [RegExp, (captured: string) => ErrorCause])[] =
   [/^ERR unknown command '/, () => ({ type: "unknown-command" })],
   [/^CLUSTERDOWN another node leads that group by now;/, () => ({ type: "leader-changed" })],
   [/^TRYAGAIN a later command of this connection has /, () => ({ type: "overtaken" })],
+  [/^UNKNOWN internal error while /, () => ({ type: "unknown-outcome", isBug: true })],
   [/^ERR node \d+ is no member;/, () => ({ type: "not-a-member" })],
   [
     /^ERR Error in ACL SETUSER modifier '(.*)': Syntax error$/,

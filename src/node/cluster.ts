@@ -273,6 +273,12 @@ export function logEvent(log: Logger, event: NodeEvent): void {
         "cannot decode a message from another node",
       );
       return;
+    case "bad-reply":
+      log.warn(
+        { to: event.to },
+        `internal error in the encoding of a reply for a client of another node; please report this bug: ${event.stack}`,
+      );
+      return;
     case "redlock":
       log.warn(
         "a Redlock client is requesting one lock from several nodes of this cluster: the nodes " +

@@ -84,6 +84,12 @@ export class ReplyWriter {
     this.#length += bytes.length;
   }
 
+  /** Drops everything after the first `length` bytes, including a reply whose encoding has thrown. */
+  cut(length: number): void {
+    this.#length = length;
+    this.#open.length = 0;
+  }
+
   /** Returns the written bytes, which may be none, and resets the writer. The caller owns the returned buffer. */
   take(): Buffer {
     const bytes = this.#block.subarray(0, this.#length);

@@ -11,7 +11,7 @@ import { errorReply } from "../base/reply.ts";
 import type { RequestDecoder } from "../resp/decoder.ts";
 import { readDirectly } from "../transport/direct-io.ts";
 import type { ConnectionLifecycle } from "./connection-lifecycle.ts";
-import type { ConnectionOutput } from "./connection-output.ts";
+import type { ConnectionOutput, OutputOwner } from "./connection-output.ts";
 import { OUTPUT_PAUSE_BYTES } from "./connection-output.ts";
 import type { HeavyTotal } from "./heavy-window.ts";
 import { HeavyWindow } from "./heavy-window.ts";
@@ -81,12 +81,13 @@ export interface InputHost<Owner> {
   inputEnded(connection: Owner): void;
 }
 
-interface InputOwner {
+interface InputOwner extends OutputOwner {
   readonly session: ClientSession;
   readonly isLoggedIn: boolean;
   readonly stream: { readonly isResending: boolean } | null;
   onAccessChanged: (() => void) | null;
   reply(reply: Reply, args: readonly string[]): void;
+  parsingFailed(thrown: unknown): void;
   flush(): void;
   closeIfOverLimit(): boolean;
 }
@@ -366,7 +367,7 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
       // AUTH, RESET and CONFIG SET, even by another client, can change the limits for the next command.
       decoder.authenticated = this.#owner.isLoggedIn;
       const buffered = decoder.bufferedBytes;
-      const args = decoder.next();
+      const args = this.#nextCommand();
       if (args === null) {
         this.#heldChunks = 0;
         break;
@@ -386,6 +387,15 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     // A command that blocks after its client has closed must not receive a lock or an element later.
     if ((this.pausedBy & PAUSE.blocked) !== 0) this.#lifecycle.kill();
     else if ((this.pausedBy & DELAYS_CLOSE) === 0) this.#lifecycle.end();
+  }
+
+  #nextCommand(): string[] | null {
+    try {
+      return this.#decoder.next();
+    } catch (thrown) {
+      this.#owner.parsingFailed(thrown);
+      return null;
+    }
   }
 
   #mustWaitForTurn(): boolean {

@@ -5,7 +5,7 @@
  * client to close. {@link ConnectionLifecycle.closeIfOverdue} limits that wait.
  */
 import type { Socket } from "node:net";
-import type { ConnectionOutput } from "./connection-output.ts";
+import type { ConnectionOutput, OutputOwner } from "./connection-output.ts";
 
 /** How long a closing connection waits for the client to close its side. */
 const LINGER_MS = 1_000;
@@ -29,7 +29,10 @@ interface LifecycleOwner {
 interface LifecycleParts {
   readonly host: { nowMs(): number };
   readonly socket: Socket;
-  readonly output: ConnectionOutput<unknown>;
+  readonly output: Pick<
+    ConnectionOutput<OutputOwner>,
+    "queue" | "writer" | "unsentBytes" | "wantFlush"
+  >;
 }
 
 /** Only this class may write its public fields. They are not getters, because every request reads them. */

@@ -1,8 +1,9 @@
 /** The output of a client connection: encodes the replies in order and writes them to the socket. */
 import type { Socket } from "node:net";
-import type { ErrorReply, Reply } from "../base/reply.ts";
+import type { ErrorReply, PushReply, Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import type { Session } from "../commands/session.ts";
+import { REPLY_FAILED } from "../group/error-replies.ts";
 import type { RequestDecoder } from "../resp/decoder.ts";
 import { ReplyWriter } from "../resp/encoder.ts";
 import { descriptorOf, writeDirectly } from "../transport/direct-io.ts";
@@ -10,6 +11,7 @@ import * as errors from "./error-replies.ts";
 import type { PendingReply } from "./reply-queue.ts";
 import { ReplyQueue } from "./reply-queue.ts";
 import type { Counters } from "./statistics.ts";
+import type { Message } from "./subscriber.ts";
 
 /** At this many unsent reply bytes, a connection's commands are paused until the client reads. */
 export const OUTPUT_PAUSE_BYTES = 1024 * 1024;
@@ -36,9 +38,16 @@ export interface OutputHost<Owner> {
   repliesHeld(bytes: number): void;
   /** Requests a flush of the connection's output at the end of the current event loop iteration. */
   wantsFlush(connection: Owner): void;
+  /** Logs and counts an exception, see `request-failure.ts`. The caller closes the connection. */
+  failed(connection: Owner, place: string, thrown: unknown): void;
 }
 
-export class ConnectionOutput<Owner> {
+export interface OutputOwner {
+  end(): void;
+  destroy(): void;
+}
+
+export class ConnectionOutput<Owner extends OutputOwner> {
   /** The replies that are unfinished, or that wait for earlier replies or for room. */
   readonly queue = new ReplyQueue();
   /** The bytes for the next {@link send}. */
@@ -87,7 +96,17 @@ export class ConnectionOutput<Owner> {
 
   write(reply: Reply, protocol: 2 | 3, silent: boolean): void {
     if (silent) return;
-    this.writer.write(isError(reply) ? this.#forClient(reply) : reply, protocol);
+    this.#encodeInto(this.writer, reply, protocol);
+    this.wantFlush();
+  }
+
+  /** Writes a message that other connections may share. */
+  writeMessage(message: Message, protocol: 2 | 3): void {
+    try {
+      this.writer.copy(message.bytes(protocol));
+    } catch (thrown) {
+      this.#messageFailed(thrown);
+    }
     this.wantFlush();
   }
 
@@ -110,7 +129,7 @@ export class ConnectionOutput<Owner> {
   /** Moves a waiting reply out of the heap, which the keys need. */
   encode(pending: PendingReply): void {
     const writer = new ReplyWriter();
-    writer.write(this.#forClient(pending.reply), pending.protocol);
+    this.#encodeInto(writer, pending.reply, pending.protocol);
     pending.encoded = writer.take();
     // Client tracking needs to know only whether the command failed.
     pending.reply = isError(pending.reply) ? errors.REPLY_TOO_LONG : null;
@@ -159,9 +178,29 @@ export class ConnectionOutput<Owner> {
     this.#host.repliesHeld(bytes);
   }
 
-  /** Counts an error, and adapts it to a client that uses TLS. Returns other replies unchanged. */
-  #forClient(reply: Reply): Reply {
-    if (!isError(reply)) return reply;
+  #encodeInto(writer: ReplyWriter, reply: Reply, protocol: 2 | 3): void {
+    const sent = isError(reply) ? this.#forClient(reply) : reply;
+    const { length } = writer;
+    try {
+      writer.write(sent, protocol);
+    } catch (thrown) {
+      writer.cut(length);
+      if ((reply as Partial<PushReply>).kind === "push") return this.#messageFailed(thrown);
+      this.#host.failed(this.#owner, "the encoding of a reply", thrown);
+      // Without a reply, a library would send the command again on its next connection.
+      writer.write(this.#forClient(REPLY_FAILED), protocol);
+    }
+  }
+
+  /** Sends no error, because the client would take it for the reply to its next command. */
+  #messageFailed(thrown: unknown): void {
+    this.#host.failed(this.#owner, "the encoding of a message", thrown);
+    this.#owner.destroy();
+  }
+
+  /** Counts an error, and adapts it to a client that uses TLS. */
+  #forClient(reply: ErrorReply): ErrorReply {
+    if (reply.cause?.type === "unknown-outcome" && reply.cause.isBug === true) this.#owner.end();
     this.#host.counters.countError(reply, this.#session);
     return ("encrypted" in this.#socket ? this.#host.tlsError?.(reply) : undefined) ?? reply;
   }

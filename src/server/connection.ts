@@ -7,6 +7,7 @@
  * {@link ConnectionLifecycle} closes the connection. A client that exceeds the output limit is disconnected.
  */
 import type { Socket } from "node:net";
+import { BugError } from "../base/assert.ts";
 import {
   CONNECTION_REPLY_BYTES_MAX,
   HEAP_REPLY_BYTES_MAX,
@@ -18,7 +19,7 @@ import { causeOf, isError } from "../base/reply.ts";
 import { isSubscriber } from "../commands/redis/pubsub.ts";
 import type { RequestDecoder } from "../resp/decoder.ts";
 import { replyBytes } from "../resp/reply-size.ts";
-import { WAIT_STOPPED } from "../group/error-replies.ts";
+import { REPLY_FAILED, WAIT_STOPPED } from "../group/error-replies.ts";
 import type { RequestTrace } from "../group/request-trace.ts";
 import type { Blocker, InputHost } from "./connection-input.ts";
 import { ConnectionInput, PAUSE } from "./connection-input.ts";
@@ -199,6 +200,23 @@ export class Connection implements ReplyOwner, Subscriber {
     this.#output.queue.holds(pending, replyBytes(sent, REPLY_BYTES_MAX));
   }
 
+  /** Ends the connection after an exception in code that has seen only its input. The command does not run. */
+  parsingFailed(thrown: unknown): void {
+    this.#host.failed(this, "the parsing of a command", thrown);
+    this.reply(errors.INTERNAL_ERROR, NO_ARGUMENTS);
+    this.end();
+  }
+
+  shaped<Result>(shape: (result: Result) => Reply, result: Result): Reply {
+    try {
+      return shape(result);
+    } catch (thrown) {
+      if (thrown instanceof BugError) throw thrown;
+      this.#host.failed(this, "the preparation of a reply", thrown);
+      return REPLY_FAILED;
+    }
+  }
+
   /** Confirms SUBSCRIBE and similar commands immediately, even after CLIENT REPLY OFF. */
   confirm(replies: readonly PushReply[], args: readonly string[]): void {
     finishStarted(this, null);
@@ -229,9 +247,8 @@ export class Connection implements ReplyOwner, Subscriber {
       this.closeIfOverLimit();
       return;
     }
-    this.#output.writer.copy(message.bytes(protocol));
     this.hasPushes = true;
-    this.#output.wantFlush();
+    this.#output.writeMessage(message, protocol);
     // Flush early, so that a burst of messages in one event loop iteration cannot bypass the output limits.
     if (this.#output.writer.length >= OUTPUT_PAUSE_BYTES) this.flush();
   }

@@ -48,7 +48,7 @@ import { runSteps, sendToAll, sendToGroup } from "./group-plans.ts";
 import type { LockLog } from "./locks/lock-log.ts";
 import type { LockPlans } from "./locks/lock-plans.ts";
 import type { NxWaits } from "./locks/nx-waits.ts";
-import { planAfterFailure } from "./planning-failure.ts";
+import { guarded, planAfterFailure } from "./request-failure.ts";
 import type { PubSub } from "./pubsub.ts";
 import type { Counters } from "./statistics.ts";
 import type { TenantTraffic } from "./tenants/tenant-traffic.ts";
@@ -247,7 +247,8 @@ export class Dispatcher {
     try {
       return rest === undefined ? planCommand(args, session, this.#port) : rest();
     } catch (thrown) {
-      return planAfterFailure(thrown, session.lastCommand);
+      this.#counters.internalErrors += 1;
+      return planAfterFailure(thrown, args, session);
     }
   }
 
@@ -285,7 +286,7 @@ export class Dispatcher {
         connection.countHeavy(pending, false);
         runSteps(
           this.#node,
-          plan,
+          guarded(plan, connection),
           plan.changesAccess ? this.#catchUp.onceInForce(pending) : pending,
         );
         return;
@@ -353,7 +354,8 @@ export class Dispatcher {
         const { listener, localAddress } = connection.session;
         const own = hostOf(localAddress);
         this.#nodes[listener === "sentinel" ? "lookUp" : "ask"](own, (nodes) => {
-          const reply = plan.merge(nodes, this.#nodes.master(own));
+          const master = this.#nodes.master(own);
+          const reply = connection.shaped(() => plan.merge(nodes, master), null);
           if (listener === "sentinel" && reply === NIL_ARRAY) this.#nodes.awaitMaster(connection);
           pending.resolve(reply);
         });
@@ -457,7 +459,7 @@ export class Dispatcher {
       this.#router.send(group, operation, isFirst ? "read" : "readBehindWrites", pending);
       return;
     }
-    connection.reply(finish === undefined ? reply : finish(reply), args);
+    connection.reply(finish === undefined ? reply : connection.shaped(finish, reply), args);
   }
 
   #submitToGroup(plan: GroupPlan, args: readonly string[], connection: Connection): void {
@@ -477,7 +479,7 @@ export class Dispatcher {
     if (plan.changesAccess) connection.accessChange = pending;
     sendToGroup(
       this.#node,
-      plan,
+      guarded(plan, connection),
       way,
       plan.changesAccess ? this.#catchUp.onceInForce(pending) : pending,
     );
@@ -490,7 +492,7 @@ export class Dispatcher {
     else {
       const pending = connection.defer(args, undefined, true);
       if (isHeavy(plan.operation)) connection.countHeavy(pending, false);
-      sendToAll(this.#node, plan, pending);
+      sendToAll(this.#node, guarded(plan, connection), pending);
     }
   }
 

@@ -18,6 +18,8 @@ import type { TrackedCommand } from "./tracker.ts";
 export interface ReplyOwner {
   /** Called when a reply is ready, whether or not it is at the head of the queue. */
   resolved(pending: PendingReply): void;
+  /** Returns `shape(result)`, or an error that closes the connection if that throws; see `request-failure.ts`. */
+  shaped<Result>(shape: (result: Result) => Reply, result: Result): Reply;
   /** True if the client no longer waits for this reply. */
   hasGivenUp(pending: PendingReply): boolean;
   /** Receives the progress of each command. Null if the connection is not traced. */
@@ -115,7 +117,7 @@ export class PendingReply implements RoutedSink, ClientContext {
 
   resolve(reply: Reply): void {
     if (this.#isExpired) return;
-    this.reply = this.#finish === undefined ? reply : this.#finish(reply);
+    this.reply = this.#finish === undefined ? reply : this.#owner.shaped(this.#finish, reply);
     this.done = true;
     this.#owner.resolved(this);
   }

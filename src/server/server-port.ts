@@ -20,7 +20,7 @@ import type { GroupSummary } from "../group/summary.ts";
 import { KeyCounters } from "./key-counters.ts";
 import type { LockPlans } from "./locks/lock-plans.ts";
 import { lockPort } from "./locks/lock-plans.ts";
-import { fatalOnFailure } from "./planning-failure.ts";
+import { fatalOnFailure } from "./request-failure.ts";
 import type { Server } from "./server.ts";
 import { Tenants } from "./tenants/tenants.ts";
 import { slotsPort } from "./slots-port.ts";
@@ -150,6 +150,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
         inputBytes: counters.inputBytes,
         outputBytes: counters.outputBytes,
         errorReplies: counters.errorReplies,
+        internalErrors: counters.internalErrors + node.outbound.failedReplies,
         ...keyCounters.read(),
         scriptsCached: node.scripts.count,
         commits: storage.commits,

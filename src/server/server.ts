@@ -38,6 +38,7 @@ import { listenOn } from "./listen.ts";
 import { MasterNames } from "./master-names.ts";
 import { Monitors } from "./monitors.ts";
 import { PubSub } from "./pubsub.ts";
+import { failureWarning } from "./request-failure.ts";
 import { listenerOptions, secureListener, type ClientTls } from "../transport/tls.ts";
 import { ClientSession } from "./session.ts";
 import { SlowLog } from "./slow-log.ts";
@@ -121,6 +122,7 @@ export class Server {
   #heldBytes = 0;
   #encodedBytes = 0;
   readonly #overLimitWarning = new WarningThrottle();
+  readonly #failureWarning = new WarningThrottle();
   readonly #warn: (text: string, address: string) => void;
   #stopSweep: () => void = () => undefined;
 
@@ -197,6 +199,7 @@ export class Server {
           "bytes buffered for it";
         this.#warn(`${text}; see --output-buffer-limit`, connection.session.address);
       },
+      failed: ({ session }, place, thrown) => this.#failed(session.address, place, thrown),
       inputCame: () => this.#staleInput.look(),
       inputEnded: (connection) => {
         this.#evacuation?.clientLeft(connection);
@@ -443,6 +446,12 @@ export class Server {
     for (const [socket] of this.#takeEarly()) socket.destroy();
     this.#links?.closeAll();
     for (const connection of this.#connections.values()) connection.destroy();
+  }
+
+  #failed(address: string, place: string, thrown: unknown): void {
+    this.counters.internalErrors += 1;
+    if (this.#failureWarning.allows(this.#clock.monotonicMs()))
+      this.#warn(failureWarning(place, thrown), address);
   }
 
   /** Disconnects the client with the most buffered input. */

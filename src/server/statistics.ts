@@ -13,6 +13,8 @@ export class Counters {
   outputBytes = 0;
   errorReplies = 0;
   streamsResumed = 0;
+  /** See `request-failure.ts`. A reset keeps it, so that no command can hide a bug. */
+  internalErrors = 0;
   readonly recentErrors = new RecentErrors();
 
   countError(error: ErrorReply, { db, refusedLoginDb = 0 }: Session): void {

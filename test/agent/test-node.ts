@@ -30,6 +30,8 @@ export const OPEN: OpenFrame = {
 
 export class TestNode {
   readonly events = new EventQueue();
+  /** The front ends of all nodes. */
+  readonly frontEnds: FrontEnd[] = [];
   readonly #cluster: SimCluster;
   #frontEnd: FrontEnd | null = null;
 
@@ -51,6 +53,7 @@ export class TestNode {
     this.#cluster = new SimCluster(parts, swarm, random, { timings: DEFAULT_TIMINGS });
     this.#cluster.frontEnd = (node) => {
       const frontEnd = new FrontEnd(node, swarm, 0);
+      this.frontEnds.push(frontEnd);
       if (node.id === nodes) this.#frontEnd = frontEnd;
       return frontEnd;
     };

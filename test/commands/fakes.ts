@@ -165,6 +165,7 @@ export function fakeServer(
       streams: 12,
       links: 0,
       streamsResumed: 13,
+      internalErrors: 0,
       commandsProcessed: 3,
       inputBytes: 4,
       outputBytes: 5,

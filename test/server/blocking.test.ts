@@ -83,6 +83,9 @@ async function withConnection(body: (stage: Stage) => Promise<void>): Promise<vo
     inputHeld: () => undefined,
     overLimit: () => undefined,
     patienceMs: 200,
+    failed: (_connection, _place, thrown) => {
+      throw thrown;
+    },
     inputCame: () => undefined,
     inputEnded: () => undefined,
     wantsFlush: (of) => {

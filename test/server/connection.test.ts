@@ -96,6 +96,9 @@ async function withConnection(body: (stage: Stage) => Promise<void>): Promise<vo
       stage.cutOff += 1;
     },
     patienceMs: 200,
+    failed: (_connection, _place, thrown) => {
+      throw thrown;
+    },
     inputCame: () => undefined,
     inputEnded: () => undefined,
     wantsFlush: (connection) => {

@@ -79,6 +79,7 @@ export interface WrongDisk {
 
 /** The RESP server of one process, see `real-clients/front-end.ts`. */
 export interface NodeFrontEnd {
+  readonly onInternalError?: (warning: string) => void;
   readonly coreOptions: Partial<ConstructorParameters<typeof NodeCore>[0]>;
   serve(core: NodeCore, plans: LockPlans): void;
   killed(): void;
@@ -280,6 +281,10 @@ export class SimNode {
               "no false mismatch [Q1]",
               `node ${this.id} reports ${JSON.stringify(event)}`,
             );
+          }
+          if (event.kind === "bad-reply") {
+            if (frontEnd?.onInternalError === undefined) throw new Error(event.stack);
+            frontEnd.onInternalError(event.stack);
           }
           this.#witness.event(event);
         },

@@ -249,7 +249,20 @@ export class Stream implements ConnectionStream {
     if (redirects.hasUndeliveredRejection(this.#delivered)) this.#refuseThrough(offset);
     const isRefused = offset <= redirects.refusedThrough;
     const command = lookup(args);
-    const kind = moveKindOf(command, args, session);
+    let kind: MoveKind;
+    try {
+      kind = moveKindOf(command, args, session);
+    } catch (thrown) {
+      this.current = {
+        stream: this,
+        name: null,
+        offset,
+        isReplayed: false,
+        command,
+        kind: "plain",
+      };
+      return connection.parsingFailed(thrown);
+    }
     const isReplayed = offset <= this.#opened.answered;
     const isResent = offset <= this.#opened.resentThrough;
     const stamp = this.#stamps.take(offset);

@@ -49,6 +49,8 @@ export class FrontEnd implements NodeFrontEnd {
   readonly coreOptions: NodeFrontEnd["coreOptions"];
   readonly process: SimProcess;
   onServe: (core: NodeCore) => void = ignore;
+  /** Receives the warnings about bugs that have only closed a connection. By default, they fail the simulation. */
+  onInternalError = (warning: string): void => assert(false, warning);
   readonly #node: SimNode;
   readonly #scheduler: Scheduler;
   readonly settings: Settings;
@@ -70,7 +72,7 @@ export class FrontEnd implements NodeFrontEnd {
     this.settings = new Settings(loaded.configuration);
     const server = new Server({
       ...{ clock, scheduler: this.#scheduler, settings: this.settings },
-      ...{ warn: ignore, tickMs: tickMsOf(swarm), busyMs: () => this.busyMs },
+      ...{ warn: this.#warn, tickMs: tickMsOf(swarm), busyMs: () => this.busyMs },
     });
     this.#server = server;
     server.traffic.peers = {
@@ -94,6 +96,18 @@ export class FrontEnd implements NodeFrontEnd {
         }
       },
     };
+  }
+
+  readonly #warn = (text: string): void => {
+    if (text.includes("internal error")) this.onInternalError(text);
+  };
+
+  get server(): Server {
+    return this.#server;
+  }
+
+  get port(): ServerPort {
+    return present(this.#port, "the node serves");
   }
 
   get intake(): Server["intake"] {
@@ -139,7 +153,7 @@ export class FrontEnd implements NodeFrontEnd {
       ...{ pubsub: server.pubsub, tracking: server.tracking, counters: server.counters },
       traffic: server.traffic,
       nxWaits: new NxWaits({ locks: core.locks, settings, port, lockLog: null, warn: ignore }),
-      ...{ shutdown: ignore, warn: ignore },
+      ...{ shutdown: ignore, warn: this.#warn },
     });
     const users = new UserWatch(core.catalog, core.events);
     const dispatch = (args: readonly string[], connection: Connection): void => {

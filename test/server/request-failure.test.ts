@@ -5,7 +5,7 @@ import type { Reply } from "../../src/base/reply.ts";
 import type { ServerPort } from "../../src/commands/server-port.ts";
 import type { Connection } from "../../src/server/connection.ts";
 import { Dispatcher } from "../../src/server/dispatcher.ts";
-import { fatalOnFailure } from "../../src/server/planning-failure.ts";
+import { fatalOnFailure } from "../../src/server/request-failure.ts";
 import { Counters } from "../../src/server/statistics.ts";
 import { fakeServer, fakeSession, textOf, words } from "../commands/fakes.ts";
 import { suite } from "../support/suite.ts";
@@ -43,7 +43,7 @@ function throwing(error: Error): () => never {
   };
 }
 
-suite("server/planning-failure", (test) => {
+suite("server/request-failure", (test) => {
   test("an exception during planning is logged, and the client gets an error and is disconnected", () => {
     const broken = { slowLog: throwing(new TypeError("planted")) };
     for (const lines of [["SLOWLOG GET"], ["MULTI", "SLOWLOG GET", "EXEC"]]) {
