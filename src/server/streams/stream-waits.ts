@@ -1,14 +1,7 @@
-/**
- * The named waits of one stream on this node: its lock requests, blocking pops and LOCK.WATCH.
- *
- * [S10] No node starts a command behind a wait before the agent has the wait's reply. The agent then knows that those
- * commands have not run anywhere, and gives them a new stamp. Their old one could be below the horizon by then. The
- * same barrier follows a login, which one node may accept and another reject.
- */
+/** The named waits of one stream on this node: its lock requests, blocking pops and LOCK.WATCH. */
 import type { OpenFrame } from "../../agent/frames.ts";
 import type { CommandName } from "../../base/command-name.ts";
 import type { Millis, WallMillis } from "../../base/ids.ts";
-import { FEATURES } from "../../machine/feature-level.ts";
 import { streamSessionId } from "../../machine/locks/stream-session.ts";
 import { LockSession } from "../../router/lock-session.ts";
 import type { Connection } from "../connection.ts";
@@ -16,13 +9,10 @@ import type { LockPushes } from "../locks/lock-pushes.ts";
 
 export interface WaitsHost {
   readonly lockPushes: LockPushes;
-  featureLevel(): number;
   stampMs(): WallMillis;
 }
 
 export class StreamWaits {
-  /** The end of a wait or setting whose reply the agent is not known to have, or null. No later command may start. */
-  barrier: number | null = null;
   #current: { readonly user: string; readonly session: LockSession } | null = null;
   #unsubscribe: (() => void) | null = null;
   readonly #host: WaitsHost;
@@ -35,9 +25,9 @@ export class StreamWaits {
     this.#history = history;
   }
 
-  /** Undefined if the agent or the cluster is too old for named waits. */
-  get attempt(): number | undefined {
-    return this.#host.featureLevel() >= FEATURES.namedWaits ? this.#history?.attempt : undefined;
+  /** How often the stream has been opened before. */
+  get attempt(): number {
+    return this.#history?.attempt ?? 0;
   }
 
   /** True if the connection receives `lock-lost` and `lock-revoked`. */

@@ -1,6 +1,7 @@
 /**
  * One application connection that arrives through an agent. It is an ordinary `Connection` on a virtual socket. This
- * class names its commands, and tells the agent how to resume it. `agent/README.md` has the invariants.
+ * class carries out the decisions of {@link StreamProgress}, and tells the agent how to resume the connection.
+ * `agent/README.md` has the invariants.
  */
 import type { CloseReason, DataFrame, Login, OpenFrame, OutFrame } from "../../agent/frames.ts";
 import { present } from "../../base/assert.ts";
@@ -10,16 +11,17 @@ import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { isError } from "../../base/reply.ts";
 import { refuse } from "../../commands/redis/transaction.ts";
 import type { Command } from "../../commands/table.ts";
-import { lookup, moveKindOf } from "../../commands/table.ts";
-import type { MoveKind } from "../../commands/traits.ts";
+import { lookup } from "../../commands/table.ts";
 import { hasTrait } from "../../commands/traits.ts";
 import { resendUnknown } from "../../group/error-replies.ts";
+import { FEATURES } from "../../machine/feature-level.ts";
 import { sessionTagOf } from "../../machine/locks/stream-session.ts";
 import { encodeReply } from "../../resp/encoder.ts";
 import type { LockSession } from "../../router/lock-session.ts";
 import type { Connection } from "../connection.ts";
 import * as errors from "../error-replies.ts";
 import type { Message } from "../subscriber.ts";
+import { factsOf, plainFacts } from "./command-facts.ts";
 import type { ConnectionStream, StreamCommand } from "./connection-stream.ts";
 import { FrameStamps } from "./frame-stamps.ts";
 import type { MessageCursor } from "./message-cursor.ts";
@@ -27,7 +29,8 @@ import type { DeadlineHost } from "./resend-deadline.ts";
 import { ResendDeadline } from "./resend-deadline.ts";
 import type { OutboxLink } from "./stream-outbox.ts";
 import { StreamOutbox } from "./stream-outbox.ts";
-import { isRedirect, StreamRedirects } from "./stream-redirects.ts";
+import type { CommandFacts, Decision, Run } from "./stream-progress.ts";
+import { StreamProgress } from "./stream-progress.ts";
 import type { SettingsHost } from "./stream-settings.ts";
 import { authCommand, invalidateAll, StreamSettings } from "./stream-settings.ts";
 import { StreamSocket } from "./stream-socket.ts";
@@ -56,7 +59,7 @@ export interface StreamCarrier extends OutboxLink {
 }
 
 interface Decoded extends StreamCommand {
-  readonly kind: MoveKind;
+  readonly facts: CommandFacts;
 }
 
 export class Stream implements ConnectionStream {
@@ -73,24 +76,10 @@ export class Stream implements ConnectionStream {
   readonly #settings: StreamSettings;
   /** Set if the agent's login has failed on a new stream. It is then the reply to every command. */
   #loginError: ErrorReply | null = null;
-  /** The offsets at which the stream was opened, see `OpenFrame`. */
-  #opened: Pick<OpenFrame, "restart" | "answered" | "resentThrough">;
-  /** The offset of the connection's first input byte. The commands that restore the state precede `restart`. */
+  readonly #progress: StreamProgress;
+  /** The offset of the connection's first input byte. The commands that restore the state precede the agent's input. */
   #base = 0;
   readonly #stamps: FrameStamps;
-  /** The agent has the replies up to here. */
-  #delivered: number;
-  /** The receipts up to here are not released: their commands were resent, or may still be undone [S2]. */
-  #keptThrough: number;
-  /** The end of the command before the current one. */
-  #previous = 0;
-  #answered: number;
-  #restart: number;
-  /** The commands up to here get no name, and the stream cannot be resumed until they are answered. */
-  #unnamedThrough = 0;
-  readonly #redirects = new StreamRedirects();
-  #isPinned = false;
-  #isInTransaction: boolean;
   #isResumableSent = true;
   readonly #deadline: ResendDeadline | null;
   #isDismissed = false;
@@ -104,28 +93,16 @@ export class Stream implements ConnectionStream {
     this.#host = host;
     this.#carrier = carrier;
     this.#outbox = new StreamOutbox(carrier);
-    this.ties = new StreamTies(frame, carrier, host);
+    this.ties = new StreamTies(handle, carrier, host);
     const waitedMs = resentThrough > answered ? frame.history?.waitedMs : undefined;
     this.#deadline = waitedMs === undefined ? null : new ResendDeadline(host, waitedMs);
     this.#waits = new StreamWaits(frame, host);
-    this.#keptThrough = resentThrough;
     this.#id = frame.id;
     this.#settings = new StreamSettings(frame.login, host, this.#waits);
-    this.#opened = { restart, answered, resentThrough };
+    this.#progress = new StreamProgress(frame);
     this.#stamps = new FrameStamps(restart);
-    this.#restart = restart;
-    this.#answered = answered;
-    this.#delivered = answered;
-    this.#isInTransaction = restart < answered;
     // A protocol error counts as the reply to the previous command, and must not move the answered offset back.
-    this.current = {
-      stream: this,
-      name: null,
-      offset: answered,
-      isReplayed: false,
-      command: null,
-      kind: "plain",
-    };
+    this.current = { ...this.#decoded(null, plainFacts(answered), null), isReplayed: false };
     this.socket = new StreamSocket(
       {
         output: (bytes) => this.#send(bytes),
@@ -139,7 +116,7 @@ export class Stream implements ConnectionStream {
   }
 
   get isResending(): boolean {
-    return this.current.offset < this.#opened.resentThrough;
+    return this.#progress.isResent(this.current.offset + 1);
   }
 
   /** Starts the connection, which uses {@link socket}. Returns false if the frame's state or cursor is malformed. */
@@ -155,7 +132,10 @@ export class Stream implements ConnectionStream {
     };
     const input = Buffer.concat(commands.map((args) => encodeReply(args, 2)));
     this.#base = frame.restart - input.length;
-    if (commands.length === 0) return true;
+    if (commands.length === 0) {
+      this.#progress.restored("open");
+      return true;
+    }
     // The client has not sent these commands, so they do not count against its RATE.
     connection.session.rated = "none";
     this.socket.emit("data", input, false);
@@ -170,9 +150,7 @@ export class Stream implements ConnectionStream {
 
   #closeWith({ text }: ErrorReply): void {
     // The client takes the error for the reply to its next command, which must not have run elsewhere.
-    const { answered, resentThrough } = this.#opened;
-    if (resentThrough === 0 && this.#answered === answered)
-      this.#send(Buffer.from(`-${text}\r\n`, "latin1"));
+    if (this.#progress.isUntouched) this.#send(Buffer.from(`-${text}\r\n`, "latin1"));
     this.#close("refused", text);
   }
 
@@ -181,13 +159,14 @@ export class Stream implements ConnectionStream {
     const login = this.#settings.agentLogin;
     if (
       login === null ||
-      this.#opened.resentThrough > 0 ||
+      !this.#progress.isUntouched ||
       this.#settings.restoring?.state.commands.length !== 0
     )
       return this.refuse(error);
     const { scheduler } = this.#host;
     this.#loginError = error;
     this.#settings.restoring = null;
+    this.#progress.restored("login-refused");
     // Another node might accept the login, and run the rest of a refused handshake or transaction.
     this.#settings.isResumable = false;
     this.#carrier.loginRefused(login, error);
@@ -206,167 +185,96 @@ export class Stream implements ConnectionStream {
 
   /** Returns false if the agent has broken the protocol. */
   input({ bytes, stamp, answered }: DataFrame): boolean {
-    this.#delivered = Math.min(answered, this.#answered);
     if (!this.#stamps.add(bytes.length, stamp, this.#connection?.isLoggedIn === true)) {
       this.#connection?.cutOff();
       return true;
     }
-    if (this.#delivered === this.#waits.barrier) this.#passBarrier();
+    if (this.#progress.delivered(answered)) this.#connection?.release();
     return this.socket.receive(bytes);
   }
 
-  /** Returns false if the agent has broken the protocol. */
+  /** [S10] Starts the commands behind the barrier, as new ones. Returns false if the agent has broken the protocol. */
   restamp(stamp: WallMillis): boolean {
-    if (this.#answered !== this.#waits.barrier) return false;
-    this.#delivered = this.#answered;
+    const progress = this.#progress;
+    if (!progress.isAtBarrier) return false;
     this.#stamps.replaceAll(stamp);
-    this.#passBarrier();
-    return true;
-  }
-
-  /** [S10] Starts the commands behind the barrier, as new ones. */
-  #passBarrier(): void {
-    const resentThrough = Math.min(this.#opened.resentThrough, this.#answered);
-    this.#opened = { ...this.#opened, resentThrough };
-    this.#waits.barrier = null;
+    progress.delivered(progress.answered);
     this.#connection?.release();
+    return true;
   }
 
   dispatch(args: readonly string[]): void {
     const connection = present(this.#connection, "only a started stream has input");
     const { session } = connection;
     const offset = this.#base + session.inputBytes - connection.input.unparsedBytes;
-    if (
-      this.#waits.barrier !== null ||
-      (this.#settings.restoring !== null && offset > this.#opened.restart)
-    )
-      return connection.holdBack(() => this.dispatch(args));
-    if (this.#loginError !== null) {
-      this.current = { ...this.current, offset, isReplayed: false, command: null, kind: "plain" };
+    const command = lookup(args);
+    let facts: CommandFacts;
+    let failure: { readonly thrown: unknown } | null = null;
+    try {
+      facts = factsOf(offset, command, args, session);
+    } catch (thrown) {
+      [facts, failure] = [plainFacts(offset), { thrown }];
+    }
+    const decision = this.#progress.decide(facts, {
+      isInTurn: connection.pendingReplies === 0,
+      hasTransaction: session.transaction !== null,
+      hasNamedWaits: this.#host.featureLevel() >= FEATURES.namedWaits,
+    });
+    if (decision.action === "hold") return this.#hold(decision, offset, args, connection);
+    if (failure !== null || (decision.action === "refuse" && decision.because === "login")) {
+      this.current = this.#decoded(null, plainFacts(offset), null);
+      if (failure !== null) return connection.parsingFailed(failure.thrown);
       return connection.reply(this.#loginError, args);
     }
-    const redirects = this.#redirects;
-    if (redirects.hasUndeliveredRejection(this.#delivered)) this.#refuseThrough(offset);
-    const isRefused = offset <= redirects.refusedThrough;
-    const command = lookup(args);
-    let kind: MoveKind;
-    try {
-      kind = moveKindOf(command, args, session);
-    } catch (thrown) {
-      this.current = {
-        stream: this,
-        name: null,
-        offset,
-        isReplayed: false,
-        command,
-        kind: "plain",
-      };
-      return connection.parsingFailed(thrown);
-    }
-    const isReplayed = offset <= this.#opened.answered;
-    const isResent = offset <= this.#opened.resentThrough;
     const stamp = this.#stamps.take(offset);
-    const attempt =
-      isWait(kind) && !this.ties.mayHaveStarted(offset) ? this.#waits.attempt : undefined;
-    const isNamed =
-      (kind === "plain" || kind === "setting" || attempt !== undefined) &&
-      !isReplayed &&
-      offset > this.#unnamedThrough;
-    const name: CommandName | null = isNamed
-      ? {
-          user: session.user,
-          stream: this.#id,
-          offset,
-          stamp,
-          isResent,
-          releaseAfter: this.#keptThrough,
-          releaseThrough: this.#delivered,
-        }
-      : null;
-    const isNamedWait = name !== null && attempt !== undefined;
-    if (isNamedWait) Object.assign(name, { attempt });
-    // This must not depend on the reply, because another node may accept a command that this one rejects.
-    if (isNamedWait && kind !== "acquiring") this.#waits.barrier = offset;
-    // A refused command gets no barrier here, but the next node would rely on one.
-    if (isRefused && this.#needsBarrier(command, kind, args, connection))
-      redirects.rejected(offset);
-    this.#previous = this.current.offset;
-    this.current = { stream: this, name, offset, isReplayed, command, kind };
-    if (isResent && isNamed) this.#deadline?.start(connection, stamp);
-    if (session.transaction !== null && isRedirect(command)) redirects.isQueued = true;
-    if (isRefused && (kind !== "setting" || command?.mayWrite === true)) {
-      connection.inTurn(() => {
-        refuse(session, command?.spec.name ?? "", errors.NOT_RESENT);
-        connection.reply(errors.NOT_RESENT, args);
-      });
-    } else if (kind === "plain" || isNamedWait) this.#host.run(args, connection);
-    else if (kind === "setting") connection.inTurn(() => this.#runSetting(args, connection));
-    else if (kind !== "unrepeatable") this.#runTied(args, connection);
-    else if (isResent) connection.reply(errors.NOT_RESENT, args);
-    else this.#host.run(args, connection);
+    const name = decision.action === "run" ? this.#nameOf(decision, offset, stamp, session) : null;
+    this.current = this.#decoded(command, facts, name);
+    if (decision.action === "close") return connection.end();
+    if (decision.action === "refuse") {
+      refuse(session, command?.spec.name ?? "", errors.NOT_RESENT);
+      return connection.reply(errors.NOT_RESENT, args);
+    }
+    if (name?.isResent === true) this.#deadline?.start(connection, stamp);
+    if (decision.as === "pinning") this.#carrier.wantsFlush(this);
+    if (decision.refusesUnnamed && session.transaction !== null)
+      session.transaction.repeatError = errors.NOT_RESENT;
+    this.#host.run(args, connection);
   }
 
-  #runSetting(args: readonly string[], connection: Connection): void {
-    const { command, offset } = this.current;
-    const start = (): void => this.#host.run(args, connection);
-    if (this.#redirects.needsBarrier(command, args, connection)) this.#raiseBarrier(this.current);
-    if (command?.spec.name === "exec") this.ties.startExec(connection, offset, start);
-    else start();
-  }
-
-  #needsBarrier(
-    command: Command | null,
-    kind: MoveKind,
+  /** Delays a command, and all later ones. */
+  #hold(
+    { until }: Decision & { readonly action: "hold" },
+    offset: number,
     args: readonly string[],
     connection: Connection,
-  ): boolean {
-    if (kind === "setting") return this.#redirects.needsBarrier(command, args, connection);
-    return isWait(kind) && kind !== "acquiring";
+  ): void {
+    const decideAgain = (): void => this.dispatch(args);
+    if (until === "turn") return connection.inTurn(decideAgain);
+    connection.holdBack(decideAgain);
+    if (until !== "tie") return;
+    this.ties.ask(offset, () => {
+      this.#progress.tied();
+      connection.release();
+    });
   }
 
-  /** [S10] Holds back the later commands until the agent has this one's reply. They must not have run anywhere. */
-  #raiseBarrier({ name, offset }: StreamCommand): void {
-    if (name !== null && this.ties.isSupportedAt(offset)) this.#waits.barrier = offset;
+  #nameOf(
+    { as }: Run,
+    offset: number,
+    stamp: WallMillis,
+    { user }: Connection["session"],
+  ): CommandName | null {
+    if (as !== "named" && as !== "named-wait") return null;
+    const { releaseAfter, releaseThrough } = this.#progress;
+    const isResent = this.#progress.isResent(offset);
+    const name = { user, stream: this.#id, offset, stamp, isResent, releaseAfter, releaseThrough };
+    return as === "named" ? name : Object.assign(name, { attempt: this.#waits.attempt });
   }
 
-  /** [S1] Another node may accept the command, and run the later ones in another database or under other names. */
-  #settingRejected(connection: Connection, rejected: StreamCommand): void {
-    const { command, offset } = rejected;
-    const { resentThrough } = this.#opened;
-    if (!isRedirect(command) || this.#isInTransaction || offset === this.#waits.barrier) return;
-    if (offset > this.#redirects.refusedThrough) {
-      if (offset >= resentThrough) return this.#raiseBarrier(rejected);
-      if (!this.ties.isSupportedAt(offset)) return connection.end();
-    }
-    this.#redirects.rejected(offset);
-    this.#refuseThrough(resentThrough);
-  }
-
-  #refuseThrough(through: number): void {
-    this.#redirects.refusedThrough = Math.max(this.#redirects.refusedThrough, through);
-    this.#unnamedThrough = Math.max(this.#unnamedThrough, through);
-  }
-
-  /** Runs the current command, which only one node may ever start [S8]. */
-  #runTied(args: readonly string[], connection: Connection): void {
-    const { kind, offset } = this.current;
-    // This node may lag behind one that has started the wait under its name.
-    const mayBeNamed =
-      isWait(kind) && offset <= this.#opened.resentThrough && offset > this.#unnamedThrough;
-    if (mayBeNamed || this.ties.mayHaveStarted(offset)) {
-      // The previous node undoes a wait or a session, even if its reply were delivered from here.
-      return kind === "tied" ? connection.reply(errors.NOT_RESENT, args) : connection.end();
-    }
-    const start = (): void => {
-      if (kind !== "tied") {
-        this.#unnamedThrough = Infinity;
-        this.#isPinned ||= kind !== "blocking";
-        this.#carrier.wantsFlush(this);
-      }
-      this.#host.run(args, connection);
-    };
-    if (this.#isPinned) start();
-    else this.ties.whenTied(connection, offset, start);
+  #decoded(command: Command | null, facts: CommandFacts, name: CommandName | null): Decoded {
+    const { offset } = facts;
+    const isReplayed = this.#progress.isReplayed(offset);
+    return { stream: this, name, offset, isReplayed, command, facts };
   }
 
   immediate(reply: Reply): Reply {
@@ -378,42 +286,42 @@ export class Stream implements ConnectionStream {
 
   answered(answered: StreamCommand, reply: Reply): void {
     const connection = this.#connection;
-    const { offset, kind, command, isReplayed } = answered as Decoded;
+    const { facts, command, name, isReplayed } = answered as Decoded;
     if (connection === null) return;
+    const hasFailed = isError(reply);
     if (isReplayed) {
-      if (isError(reply)) this.#replayFailed(reply, connection);
-      else if (this.#settings.restoring !== null && offset === this.#opened.restart)
-        this.#finishRestoring(connection);
+      if (hasFailed) this.#replayFailed(reply, connection);
+      else if (this.#progress.endsRestoring(facts.offset)) this.#finishRestoring(connection);
       return;
     }
-    this.#answered = offset;
+    const wasNamedWait = name?.attempt !== undefined;
+    const outcome = this.#progress.replied(facts, {
+      isError: hasFailed,
+      wasNamedWait,
+      hasTransaction: connection.session.transaction !== null,
+      received: this.#stamps.received,
+    });
     this.#deadline?.stop();
-    if (kind === "setting" && isError(reply)) this.#settingRejected(connection, answered);
-    if (kind === "setting") this.#settingChanged(connection, isError(reply) ? null : command);
-    else if (answered.name?.attempt !== undefined) this.#waitAnswered(connection, kind, reply);
-    // The commands behind a long wait have stamps that are too old for receipts.
-    else if (kind === "blocking" && !this.#isPinned) this.#unnamedThrough = this.#stamps.received;
-    if (this.#isWaitStopped) this.#dropWaitInTurn();
-    if (!this.#isInTransaction) this.#restart = offset;
-    // Queued again, the command might be accepted, and EXEC would then run although the client has seen it fail.
-    else if (isError(reply)) this.#settings.isResumable = false;
-    // A receipt does not say which keys its script or transaction has read, so this node may not track them.
-    if (answered.name?.isResent === true && hasTrait(command?.spec ?? {}, "may-write"))
-      invalidateAll(connection);
-  }
-
-  #waitAnswered(connection: Connection, kind: MoveKind, reply: Reply): void {
-    if (isError(reply)) {
-      this.#keptThrough = Math.max(this.#keptThrough, this.#answered);
-      this.#waits.failed(this.#answered);
+    if (outcome === "close") connection.end();
+    if (wasNamedWait && hasFailed) this.#waits.failed(facts.offset);
+    if (this.#progress.isInTransaction) {
+      // Queued again, the command might be accepted, and EXEC would then run although the client has seen it fail.
+      if (hasFailed) this.#settings.isResumable = false;
+    } else if (facts.kind === "setting") {
+      this.#settingChanged(connection, hasFailed ? null : command);
+    } else if (wasNamedWait && facts.kind !== "blocking" && this.#settings.hasNewPushes) {
+      this.#settingChanged(connection, null);
     }
-    if (kind !== "blocking" && this.#settings.hasNewPushes) this.#settingChanged(connection, null);
+    if (this.#isWaitStopped) this.#dropWaitInTurn();
+    // A receipt does not say which keys its script or transaction has read, so this node may not track them.
+    if (name?.isResent === true && hasTrait(command?.spec ?? {}, "may-write"))
+      invalidateAll(connection);
   }
 
   waitSession(): LockSession | null {
     const connection = this.#connection;
     if (connection === null || this.current.name?.attempt === undefined) return null;
-    if (this.current.kind !== "blocking") this.#waits.updatePushes(connection);
+    if (this.current.facts.kind !== "blocking") this.#waits.updatePushes(connection);
     return this.#waits.sessionOf(connection.session);
   }
 
@@ -434,7 +342,7 @@ export class Stream implements ConnectionStream {
   #dropWaitInTurn(): void {
     this.#host.scheduler.defer(() => {
       const connection = this.#connection;
-      if (connection?.session.blocked !== true || this.#answered < this.#previous) return;
+      if (connection?.session.blocked !== true || !this.#progress.isAtLastCommand) return;
       this.dismissed();
       connection.flush();
       this.#close("dropped");
@@ -450,7 +358,7 @@ export class Stream implements ConnectionStream {
     if (this.#isDismissed || this.#connection?.lifecycle.isEnding !== false) return;
     this.catchUp(this.#host.messages.published());
     this.#isDismissed = true;
-    if (this.#waits.barrier !== null) this.waitStopped();
+    if (this.#progress.state === "awaiting-delivery") this.waitStopped();
   }
 
   /** Refreshes the cursor of a subscriber. Do not call it while an entry is being applied. */
@@ -481,7 +389,7 @@ export class Stream implements ConnectionStream {
     const isResumable =
       !isOver &&
       this.#settings.isResumable &&
-      this.#answered >= this.#unnamedThrough &&
+      this.#progress.isResumable &&
       messages?.isCursorExact !== false;
     const isListening =
       this.#settings.restoring !== null ||
@@ -491,17 +399,15 @@ export class Stream implements ConnectionStream {
     const frame: OutFrame = {
       kind: "out",
       handle: this.handle,
-      answered: this.#answered,
-      restart: this.#restart,
+      answered: this.#progress.answered,
+      restart: this.#progress.restart,
       isResumable,
       isListening,
       state: this.#settings.takeState(),
       cursor: messages?.takeCursor() ?? null,
       bytes,
     };
-    this.#outbox.send(
-      this.#answered === this.#waits.barrier ? { ...frame, endsWait: true } : frame,
-    );
+    this.#outbox.send(this.#progress.isAtBarrier ? { ...frame, endsWait: true } : frame);
     this.#isResumableSent = isResumable;
   }
 
@@ -523,18 +429,17 @@ export class Stream implements ConnectionStream {
       const { lifecycle, session } = connection;
       if (this.#settings.restoring === null || lifecycle.isClosed || lifecycle.isEnding) return;
       session.rated = "each";
+      this.#progress.restored("open");
       if (this.#settings.finishRestoring(connection)) connection.release();
       else this.refuse(errors.MESSAGES_MISSED);
     });
   }
 
-  /** `command` is null if it has failed. */
+  /**
+   * `command` is null if it has failed. No transaction may be open: a resumed one is queued again, so the state stays
+   * the one before MULTI.
+   */
   #settingChanged(connection: Connection, command: Command | null): void {
-    const { session } = connection;
-    // A resumed transaction is queued again, so the state stays the one before MULTI.
-    this.#isInTransaction = session.transaction !== null;
-    if (this.#isInTransaction) return;
-    this.#redirects.isQueued = false;
     if (command?.spec.name === "reset") this.#resetLogin(connection);
     const wasSubscriber = this.#settings.messages !== null;
     this.#settings.record(connection);
@@ -554,8 +459,4 @@ export class Stream implements ConnectionStream {
     });
     this.#host.scheduler.defer(() => connection.release());
   }
-}
-
-function isWait(kind: MoveKind): boolean {
-  return kind === "blocking" || kind === "acquiring" || kind === "queueing";
 }
