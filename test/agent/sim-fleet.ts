@@ -15,7 +15,7 @@ import { EventQueue } from "../sim/event-queue.ts";
 import { NodeClock } from "../sim/host/node-clock.ts";
 import { SimProcess } from "../sim/host/process.ts";
 import { FrontEnd } from "../sim/real-clients/front-end.ts";
-import { drawSwarm } from "../sim/swarm.ts";
+import { drawSwarm, type Swarm } from "../sim/swarm.ts";
 import { Tally } from "../sim/tally.ts";
 import { Trace } from "../sim/trace.ts";
 
@@ -34,27 +34,45 @@ export interface SimAgent {
   stop(): void;
 }
 
+export interface FleetOptions {
+  readonly shape?: Partial<Swarm>;
+  /** True if no node may run the older release. */
+  readonly isUpgraded?: boolean;
+  /** Called at each start of a node. */
+  readonly onServe?: (core: NodeCore) => void;
+}
+
 export class SimFleet {
   readonly events = new EventQueue();
   readonly #random: Prng;
-  readonly #cluster: SimCluster;
-  readonly #wires: Wires;
+  readonly cluster: SimCluster;
+  readonly wires: Wires;
   readonly #frontEnds = new Map<NodeId, FrontEnd>();
 
-  constructor(seed = "fleet") {
+  constructor(seed = "fleet", options: FleetOptions = {}) {
     const { events } = this;
     const random = (this.#random = new Prng(seed));
     const shape = drawShape(random, "single");
-    const swarm = drawSwarm(random, { ...shape, nodes: 3, groups: 1, placement: "off" });
+    const swarm = drawSwarm(random, {
+      ...shape,
+      nodes: 3,
+      groups: 1,
+      placement: "off",
+      ...options.shape,
+    });
     const parts = { events, tally: new Tally(), trace: new Trace("off", ignore) };
-    this.#wires = new Wires(events, random);
-    this.#cluster = new SimCluster(parts, swarm, random, { timings: DEFAULT_TIMINGS });
-    this.#cluster.frontEnd = (node) => {
+    this.wires = new Wires(events, random);
+    this.cluster = new SimCluster(parts, swarm, random, {
+      timings: DEFAULT_TIMINGS,
+      isUpgraded: options.isUpgraded ?? false,
+    });
+    this.cluster.frontEnd = (node) => {
       const frontEnd = new FrontEnd(node, swarm, 0);
+      frontEnd.onServe = options.onServe ?? ignore;
       this.#frontEnds.set(node.id, frontEnd);
       return frontEnd;
     };
-    this.#cluster.start();
+    this.cluster.start();
     this.pass(4_000);
   }
 
@@ -63,11 +81,11 @@ export class SimFleet {
   }
 
   core(node: NodeId): NodeCore {
-    return present(this.#cluster.nodes[node - 1]?.core ?? null, "the node is running");
+    return present(this.cluster.nodes[node - 1]?.core ?? null, "the node is running");
   }
 
   inject(fault: ChaosFault, node: NodeId, forMs: number): void {
-    const [cluster, wires, frontEnds] = [this.#cluster, this.#wires, this.#frontEnds];
+    const [cluster, wires, frontEnds] = [this.cluster, this.wires, this.#frontEnds];
     const parts = { cluster, wires, frontEnds, agents: [], random: this.#random };
     inject(parts, fault, present(cluster.nodes[node - 1], "the node exists"), forMs);
   }
@@ -81,6 +99,26 @@ export class SimFleet {
     );
     for (let ms = 0; results.length === 0 && ms < 10_000; ms += 1) this.pass(1);
     return results;
+  }
+
+  /** Connects to a node without an agent. */
+  connect(node: NodeId, closed: () => void = ignore): AppConnection {
+    const process = new SimProcess(this.events, { turnUs: 0 }, ignore);
+    const server = this.#frontEnds.get(node);
+    const accept: Agent["accept"] = (client) => {
+      const close = (): void => client.close();
+      const events = { data: (bytes: Uint8Array) => void client.write(bytes), drained: ignore };
+      const listening = server?.isListening === true ? server : null;
+      const wire = this.wires.dial(node, listening, process, {
+        ...events,
+        ended: close,
+        failed: close,
+      });
+      const end = (): void => wire.close();
+      return { data: (bytes) => void wire.write(bytes), drained: ignore, ended: end, failed: end };
+    };
+    const owner = { name: `a client of node ${node}`, message: ignore, closed };
+    return new AppConnection(owner, { accept }, process, this.#random);
   }
 
   startAgent(name: string, nodes = NODES, login: Login | null = null): SimAgent {
@@ -109,7 +147,7 @@ export class SimFleet {
       dial: (address, events) => {
         const server = this.#frontEnds.get(Number(address));
         const listening = server?.isListening === true ? server : null;
-        const pipe = this.#wires.dial(Number(address), listening, process, events);
+        const pipe = this.wires.dial(Number(address), listening, process, events);
         return { ...pipe, write: (bytes) => ((agent.writes += 1), pipe.write(bytes)) };
       },
     });

@@ -44,7 +44,12 @@ export class AppConnection {
   #isPaused = false;
   #isFull = false;
 
-  constructor(owner: ConnectionOwner, agent: Agent, process: SimProcess, random: Prng) {
+  constructor(
+    owner: ConnectionOwner,
+    agent: Pick<Agent, "accept">,
+    process: SimProcess,
+    random: Prng,
+  ) {
     this.#owner = owner;
     this.#process = process;
     this.#random = random;

@@ -56,6 +56,8 @@ export class SimCluster implements World, FaultyWorld {
   /** The newest cluster map that any replica has reached. */
   map: ClusterMap;
   frontEnd: World["frontEnd"];
+  /** True if no node may run the older release. */
+  readonly #isUpgraded: boolean;
   readonly #trace: Trace;
   readonly #random: Prng;
   readonly #newest = new Map<GroupId, NewestState>();
@@ -68,8 +70,10 @@ export class SimCluster implements World, FaultyWorld {
       keys = DISASTER_KEYS,
       name = "sim-0",
       timings,
-    }: { keys?: readonly string[]; name?: string; timings?: Timings } = {},
+      isUpgraded = false,
+    }: { keys?: readonly string[]; name?: string; timings?: Timings; isUpgraded?: boolean } = {},
   ) {
+    this.#isUpgraded = isUpgraded;
     this.swarm = swarm;
     this.events = events;
     this.tally = tally;
@@ -99,6 +103,7 @@ export class SimCluster implements World, FaultyWorld {
 
   /** Most runs with agents need named waits, which one older node disables. */
   get olderOdds(): number {
+    if (this.#isUpgraded) return 2 ** 31;
     return (this.swarm.agents ?? null) === null ? 4 : 16;
   }
 
