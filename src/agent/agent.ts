@@ -8,6 +8,7 @@ import { LATE_MS } from "./frames.ts";
 import { Judge, TROUBLE_TEXTS } from "./judge.ts";
 import type { Link } from "./link.ts";
 import { Links } from "./links.ts";
+import { endWaits, Outage, stalledStreams } from "./outage.ts";
 import type { AgentPorts, Pipe, PipeEvents } from "./ports.ts";
 import { Relay } from "./relay.ts";
 import { Reporter } from "./reporter.ts";
@@ -49,6 +50,7 @@ export class Agent {
   /** The latest login that was configured for the cluster in use. */
   #login: Login | null;
   readonly #judge = new Judge();
+  readonly #outage = new Outage();
   readonly #reporter: Reporter;
   readonly #streamOwner: StreamOwner;
   readonly #streams = new Map<Stream, Connection>();
@@ -57,7 +59,7 @@ export class Agent {
   readonly #waiting = new Set<Stream>();
   /** The streams that receive messages on a link. Only heartbeats and probes show that their node has failed. */
   readonly #listening = new Set<Stream>();
-  /** The streams that wait for a link, each with the time since when. */
+  /** The streams that wait for a link or for the end of an outage, each with the time since when. */
   readonly #homeless = new Map<Stream, Millis>();
   /** The link for new streams. */
   #current: Link<Stream> | null = null;
@@ -101,6 +103,7 @@ export class Agent {
       input: { bytes: 0 },
       output: { bytes: 0 },
       needsLink: (stream) => this.#needsLink(stream),
+      isInOutage: () => this.#outage.isActive,
       waits: (stream, isWaiting) => {
         if (!isWaiting) this.#waiting.delete(stream);
         else if (this.#waiting.add(stream).size === 1) this.#schedule(TICK_MS.busy);
@@ -151,6 +154,11 @@ export class Agent {
   /** True while the agent keeps its earlier login, because a newer one may be meant for another cluster. */
   get withholdsLogin(): boolean {
     return this.#links.mayMeanOtherCluster;
+  }
+
+  /** True while the nodes that the agent reaches have no majority. */
+  get isInOutage(): boolean {
+    return this.#outage.isActive;
   }
 
   selfReport(): SelfReport {
@@ -219,7 +227,7 @@ export class Agent {
     if (this.#homeless.has(stream)) return;
     if (this.#current !== null) {
       this.#hasAttached = true;
-      stream.attach(this.#current);
+      stream.continueOn(this.#current);
     } else if (this.#isRelaying && this.#relay !== null && stream.isNew) {
       this.#startRelay(stream, this.#relay.address);
     } else {
@@ -275,14 +283,19 @@ export class Agent {
     this.#choose(nowMs);
     this.#leaveRetiredLinks(nowMs);
     this.#considerReturn(nowMs);
-    for (const [stream, sinceMs] of this.#homeless) {
-      if (nowMs - sinceMs < AGENT_PATIENCE_MS) break;
-      stream.close(`no node was available for ${AGENT_PATIENCE_MS / 1000} seconds`);
-    }
+    this.#endWaits(nowMs);
     this.#reporter.tick(nowMs);
     const isUrgent = this.#probe(nowMs, hasTrouble);
     const pace = this.#listening.size > 0 ? "listening" : "idle";
     this.#schedule(TICK_MS[isUrgent || !isSettled || this.#waiting.size > 0 ? "busy" : pace]);
+  }
+
+  #endWaits(nowMs: Millis): void {
+    if (this.#outage.isActive) return endWaits(this.#homeless, this.#links.open(), nowMs);
+    for (const [stream, sinceMs] of this.#homeless) {
+      if (nowMs - sinceMs < AGENT_PATIENCE_MS) break;
+      stream.close(`no node was available for ${AGENT_PATIENCE_MS / 1000} seconds`);
+    }
   }
 
   /** Watches and probes the links. Returns true if something is late. */
@@ -290,7 +303,10 @@ export class Agent {
     const open = this.#links.open();
     const watched = new Set<Link<Stream> | null>();
     for (const { link } of this.#listening) watched.add(link);
-    let delayMs = this.#judge.hasSuspect || this.#homeless.size > 0 ? 0 : Infinity;
+    // A node reports by itself that it has found a leader.
+    const awaitsLeader = this.#outage.isActive && open.every(({ isLeaderless }) => isLeaderless);
+    const isSearching = this.#homeless.size > 0 && !awaitsLeader;
+    let delayMs = this.#judge.hasSuspect || isSearching ? 0 : Infinity;
     for (const { link, progressAtMs } of this.#waiting) {
       const waitedMs = nowMs - progressAtMs;
       if (waitedMs >= LATE_MS) delayMs = Math.min(delayMs, waitedMs);
@@ -364,16 +380,14 @@ export class Agent {
   /** Finds a link for new streams if there is none, or if its node is leaving. That node dismisses its streams itself. */
   #choose(nowMs: Millis): void {
     if (this.#current?.status?.state === "leaving") this.#vacate("it is stopping or being removed");
-    if (this.#current !== null || this.#isStopped) return;
+    this.#checkOutage(nowMs);
+    if (this.#current !== null || this.#isStopped || this.#outage.isActive) return;
     const open = this.#targetsOfMoves(nowMs);
     const acceptsUnready = nowMs - this.#vacancy.sinceMs >= UNREADY_WAIT_MS;
     const link =
       open.find((one) => this.#judge.works(one, nowMs)) ??
       open.find((one) => this.#judge.responds(one, nowMs)) ??
-      open.find(
-        ({ status }) =>
-          status?.state === "ready" || (acceptsUnready && status?.state === "unready"),
-      );
+      open.find((one) => one.canServe(nowMs) && (acceptsUnready || one.status?.state === "ready"));
     if (link !== undefined) return this.#use(link);
     const address = open.length > 0 ? null : this.#links.relayAddress(nowMs);
     this.#relay = address === null ? null : { address, sinceMs: this.#relay?.sinceMs ?? nowMs };
@@ -382,6 +396,21 @@ export class Agent {
     if (!this.#isRelaying || address === null) return;
     if (!wasRelaying) this.#ports.report({ kind: "relaying", address });
     this.#placeHomeless((stream) => stream.isNew);
+  }
+
+  #checkOutage(nowMs: Millis): void {
+    const open = this.#links.open();
+    if (!this.#outage.update(open, nowMs)) return;
+    if (!this.#outage.isActive) {
+      // The requests get a whole timeout again, because an election may still be in progress.
+      for (const stream of this.#homeless.keys()) stream.progressAtMs = nowMs;
+      return;
+    }
+    this.#current = null;
+    this.#isRelaying = false;
+    this.#vacancy = { from: null, reason: "it is ready", sinceMs: nowMs };
+    this.#ports.report({ kind: "outage" });
+    moveAll(stalledStreams(open, nowMs));
   }
 
   #considerReturn(nowMs: Millis): void {

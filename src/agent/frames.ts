@@ -242,8 +242,15 @@ export interface NodesFrame {
   readonly splitClusters: readonly string[];
 }
 
+/** Sent when an unready node has no leader for any hash slot, and when that ends. Since revision 4. */
+export interface LeaderlessFrame {
+  readonly kind: "leaderless";
+  readonly isLeaderless: boolean;
+}
+
 export type NodeFrame =
   | RevisionFrame
+  | LeaderlessFrame
   | OutFrame
   | PartFrame
   | TieFrame
@@ -269,6 +276,7 @@ const CODES = {
   watch: 21,
   report: 22,
   "report-moved": 23,
+  leaderless: 30,
   tie: 14,
   follow: 11,
   nodes: 12,
@@ -333,6 +341,9 @@ export function writeFrame(writer: ByteWriter, frame: AgentFrame | NodeFrame): v
       break;
     case "watch":
       writer.u8(Number(frame.isWatched));
+      break;
+    case "leaderless":
+      writer.u8(Number(frame.isLeaderless));
       break;
     case "heartbeat":
       writeStatus(writer, frame.status);
@@ -497,6 +508,7 @@ function readNodeFrame(reader: ByteReader): NodeFrame | null {
     const status = readStatus(reader);
     return status && { kind: "heartbeat", status };
   }
+  if (code === CODES.leaderless) return { kind: "leaderless", isLeaderless: readFlag(reader) };
   if (code === CODES.nodes) return readNodes(reader);
   if (code === CODES.status) return readStatus(reader);
   const handle = reader.varint();

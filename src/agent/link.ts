@@ -27,6 +27,9 @@ const ROUND_TRIP_WEIGHT = 1 / 8;
 /** Twice the interval at which nodes refresh the cursors of subscribers. */
 const YOUNG_MS: Millis = 2_000;
 
+/** An unready node has this long to report that it has no leader, or to become ready after it has found one. */
+const UNREADY_MS: Millis = 2_000;
+
 /** The work that is expected to follow each report of a busy node, and the longest such backlog. */
 const BURST_MS = { perReport: 150, most: 2_000 };
 
@@ -63,6 +66,8 @@ export class Link<Stream extends LinkedStream> {
   /** When the node should have worked through the bursts of input that it has reported. */
   busyUntilMs: Millis = -Infinity;
   #acceptedAtMs: Millis = Infinity;
+  /** When the node last found a leader again. Infinity while it has none. */
+  #ledAtMs: Millis = -Infinity;
   /** The bytes of heartbeats in the chunk that is being read. */
   #heartbeatBytes = 0;
   #statusAtMs: Millis = 0;
@@ -118,6 +123,17 @@ export class Link<Stream extends LinkedStream> {
   /** True while the node may lack messages that a subscriber of another node still needs. It keeps them from its first link on. */
   isYoung(nowMs: Millis): boolean {
     return nowMs - this.#acceptedAtMs < YOUNG_MS;
+  }
+
+  get isLeaderless(): boolean {
+    return this.#ledAtMs === Infinity && this.status?.state === "unready";
+  }
+
+  /** True if the node is ready, or is lastingly unready for another reason than a lack of leaders. */
+  canServe(nowMs: Millis): boolean {
+    const state = this.status?.state;
+    const ledMs = nowMs - Math.max(this.#ledAtMs, this.#acceptedAtMs);
+    return state === "ready" || (state === "unready" && ledMs >= UNREADY_MS);
   }
 
   /** The time from the node's first status to its latest frame. */
@@ -242,6 +258,8 @@ export class Link<Stream extends LinkedStream> {
     } else if (frame.kind === "revision") {
       this.revision = Math.min(frame.latest, LATEST_REVISION);
       this.send({ kind: "revision", latest: LATEST_REVISION });
+    } else if (frame.kind === "leaderless") {
+      this.#ledAtMs = frame.isLeaderless ? Infinity : this.heardAtMs;
     } else if (frame.kind === "nodes") {
       this.nodes = frame;
       this.#owner.nodesCame();

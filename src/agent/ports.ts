@@ -38,6 +38,8 @@ export type AgentEvent =
     }
   /** Reported once per problem, until the address has worked again. */
   | { readonly kind: "unusable"; readonly address: string; readonly problem: string }
+  /** No node has a leader, so requests wait. A `moved` event without `from` ends the outage. */
+  | { readonly kind: "outage" }
   /** The cluster has no receipts yet, so new connections are relayed, and close when their node fails. */
   | { readonly kind: "relaying"; readonly address: string }
   /** The addresses now lead to another cluster. All connections are closed. */

@@ -2,6 +2,7 @@
 import type { Millis } from "../base/ids.ts";
 import { REVISIONS } from "./frames.ts";
 import type { Link, LinkedStream } from "./link.ts";
+import { OUTAGE_TEXT } from "./outage.ts";
 import type { AgentEvent, AgentPorts } from "./ports.ts";
 import type { SelfReport } from "./self-report.ts";
 
@@ -38,6 +39,7 @@ export class Reporter {
   note(event: AgentEvent): void {
     if (event.kind === "unusable")
       this.noteProblem(`cannot use ${event.address}: ${event.problem}`);
+    else if (event.kind === "outage") this.noteProblem(OUTAGE_TEXT);
     else if (event.kind === "connection-closed")
       this.noteProblem(`closed a connection: ${event.reason}`);
   }

@@ -1,4 +1,5 @@
 /** One connection of the application. It is attached to at most one link, and to none while it is idle after a move. */
+import { latin1 } from "../base/bytes.ts";
 import { STREAM_ID_BYTES } from "../base/command-name.ts";
 import type { Millis } from "../base/ids.ts";
 import { AGENT_KEPT_BYTES_MAX, STREAM_KEPT_BYTES_MAX } from "../base/limits.ts";
@@ -14,14 +15,18 @@ import { StreamOutput } from "./stream-output.ts";
 /** An application that closes a connection after waiting this long for a reply has given up on its commands. */
 const GIVING_UP_MS: Millis = 200;
 
+/** Matches the start of a connection whose first command is a `PAXOS.*` command. */
+const DIAGNOSTIC = { start: /^(\*\d+\r\n\$\d+\r\n)?paxos\./i, bytes: 24 };
+
 const NOTHING = new Uint8Array(0);
 
 export interface StreamOwner {
   readonly ports: AgentPorts;
   readonly input: InputTotal;
   readonly output: OutputTotal;
-  /** The stream is detached, and has commands to send or messages to receive. */
+  /** The stream has commands to send or messages to receive, but is detached or delayed by an outage. */
   needsLink(stream: Stream): void;
+  isInOutage(): boolean;
   /** Called when the stream begins or ceases to wait for replies that another node could give. */
   waits(stream: Stream, isWaiting: boolean): void;
   /** Called when the stream begins or ceases to receive messages on a link. */
@@ -34,6 +39,7 @@ export interface StreamOwner {
 export class Stream implements PipeEvents, LinkedStream {
   /** When the stream began to wait, or last received a reply. */
   progressAtMs: Millis = 0;
+  hasClientLeft = false;
   #link: Link<Stream> | null = null;
   #handle = 0;
   readonly #owner: StreamOwner;
@@ -42,6 +48,8 @@ export class Stream implements PipeEvents, LinkedStream {
   readonly #id: string;
   readonly #input: InputLog;
   readonly #output: StreamOutput;
+  /** The first bytes of the input. */
+  #start = "";
   // From the latest `out` frame.
   #answered = 0;
   #restart = 0;
@@ -94,6 +102,24 @@ export class Stream implements PipeEvents, LinkedStream {
     return this.#answered < this.#input.end;
   }
 
+  /** True for a health check or an operator's connection, which needs a node's replies during an outage too. */
+  get isDiagnostic(): boolean {
+    return DIAGNOSTIC.start.test(this.#start);
+  }
+
+  get hasUnsentInput(): boolean {
+    return this.#input.unsent !== null;
+  }
+
+  /** True if an unanswered command may have run. */
+  get isInDoubt(): boolean {
+    return this.#answered < Math.max(this.#resentThrough, this.#link === null ? 0 : this.#sent);
+  }
+
+  get #isDelayed(): boolean {
+    return this.#owner.isInOutage() && !this.isDiagnostic;
+  }
+
   /** True if the stream may leave a link that is still open. */
   get isResumable(): boolean {
     return this.#answered >= this.#tiedThrough && this.#canContinue;
@@ -111,6 +137,8 @@ export class Stream implements PipeEvents, LinkedStream {
   data(bytes: Uint8Array): void {
     if (this.#isClosed || this.#hasInputEnded) return;
     if (!this.hasRequests) this.progressAtMs = this.#owner.ports.clock.monotonicMs();
+    const missing = DIAGNOSTIC.bytes - this.#start.length;
+    if (missing > 0) this.#start += latin1(bytes, 0, Math.min(bytes.length, missing));
     this.#input.append(bytes);
     if (this.#link === null) this.#owner.needsLink(this);
     this.#send();
@@ -122,6 +150,7 @@ export class Stream implements PipeEvents, LinkedStream {
   }
 
   ended(): void {
+    this.hasClientLeft = true;
     if (this.#hasInputEnded) return;
     // The application may repeat these commands on another connection, so a move must not run them late.
     const waitedMs = this.#owner.ports.clock.monotonicMs() - this.progressAtMs;
@@ -182,6 +211,12 @@ export class Stream implements PipeEvents, LinkedStream {
       }),
     });
     this.#send();
+  }
+
+  /** Attaches a detached stream. Otherwise sends the input that an outage has delayed, on the stream's own link. */
+  continueOn(link: Link<Stream>): void {
+    if (this.#link === null) this.attach(link);
+    else this.#send();
   }
 
   /** Leaves the link, on which the unanswered commands may run or have run. Closes a stream that cannot be resumed. */
@@ -309,6 +344,10 @@ export class Stream implements PipeEvents, LinkedStream {
       for (let chunk = input.unsent; chunk !== null; chunk = input.unsent) {
         const { bytes } = chunk;
         if (bytes.length + DATA_OVERHEAD_BYTES > this.#window) break;
+        if (this.#isDelayed && chunk.end > this.#resentThrough) {
+          this.#owner.needsLink(this);
+          break;
+        }
         this.#window -= bytes.length + DATA_OVERHEAD_BYTES;
         chunk.stamp ??= link.stamp(nowMs);
         link.send({ kind: "data", handle, stamp: chunk.stamp, answered: this.#answered, bytes });

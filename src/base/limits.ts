@@ -1335,6 +1335,12 @@ export const STOP_PERMIT_MS = 120_000;
  */
 export const AGENT_PATIENCE_MS = 5_000;
 
+/**
+ * How long a request waits in an agent whose nodes have no majority. It covers the restart of a node, because some
+ * libraries do not repeat a release after its connection has closed.
+ */
+export const AGENT_OUTAGE_MS = 10_000;
+
 /** A tenant's RATE allows a burst of the requests of this time, so only a longer pause needs a further allowance. */
 export const RATE_BURST_MS = 1_000;
 

@@ -1,8 +1,10 @@
 /** The Node.js libraries behind `paxlock agent`, with each fault in each role. `all-default-clients.e2e.ts` has all combinations. */
 // runner: timed (nodes under load must reply within the libraries' timeouts)
+import * as assert from "uvu/assert";
 import { FAULTS, ROLES } from "../without-agent/node-faults.ts";
 import { suite } from "../support/suite.ts";
 import { nodeDefaults, surviveBehindAgent } from "./default-clients.ts";
+import { loseMajority, stopRedis } from "./lost-majority.ts";
 
 suite(
   "agent/default-clients",
@@ -18,6 +20,12 @@ suite(
       );
       await surviveBehindAgent(nodeDefaults, scenes);
     });
+
+    test("a lost majority of 8 s looks like a stopped Redis: health checks fail, and releases run afterwards", async () => {
+      const [control, found] = await Promise.all([stopRedis(), loseMajority()]);
+      assert.equal(control, { passedChecks: [], errors: [], heldLocks: [] });
+      assert.equal(found, control);
+    });
   },
-  { timeoutMs: 300_000, needs: "openssl" },
+  { timeoutMs: 300_000, needs: ["openssl", "redis-server"] },
 );

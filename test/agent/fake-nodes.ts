@@ -56,6 +56,7 @@ export class FakeNode {
   relayed = "";
   #list: NodeFrame | null = null;
   readonly #followers: ((frame: NodeFrame) => void)[] = [];
+  readonly #senders: ((frame: NodeFrame) => void)[] = [];
   readonly #resets = new Set<() => void>();
   readonly #reporters: ((isReply: boolean) => void)[] = [];
   /** The connections that their agent has not closed. */
@@ -82,6 +83,13 @@ export class FakeNode {
   announce(addresses: readonly string[], splitClusters: readonly string[] = []): void {
     this.#list = { kind: "nodes", cluster: this.status.cluster, addresses, splitClusters };
     for (const send of this.#followers) send(this.#list);
+  }
+
+  /** Only the links that are open now learn of it. */
+  setLeaderless(isLeaderless: boolean): void {
+    this.become({ state: isLeaderless ? "unready" : "ready" });
+    for (const send of this.#senders) send({ kind: "leaderless", isLeaderless });
+    this.reportBusy(1);
   }
 
   freeze(ms: number): void {
@@ -151,6 +159,7 @@ export class FakeNode {
     });
     const report = (isReply = true): void => send(status(isReply));
     this.#reporters.push(report);
+    this.#senders.push(send);
     reply(Buffer.from(LINK_ACCEPTED));
     let isWatched = false;
     const beat = (atMs: number): void => {
@@ -204,6 +213,7 @@ export interface FakeClient {
   received: string;
   isClosed: boolean;
   send(text: string): void;
+  end(): void;
 }
 
 export class FakeCluster {
@@ -281,6 +291,7 @@ export class VirtualAgent {
     const client: FakeClient = {
       ...{ received: "", isClosed: false },
       send: (more) => void this.process.post(0, () => events.data(Buffer.from(more, "latin1"))),
+      end: () => void this.process.post(0, () => events.ended()),
     };
     const close = (): void => void (client.isClosed = true);
     const pipe: Pipe = {

@@ -62,6 +62,7 @@ const nodeFrame: fc.Arbitrary<NodeFrame> = fc.oneof(
     addresses: fc.subarray(["a:1", "[::1]:2"]),
     splitClusters: fc.array(textOf()),
   }),
+  fc.record({ kind: kind("leaderless"), isLeaderless: fc.boolean() }),
   fc.record({ kind: kind("part"), handle: number, bytes }),
   fc.record({
     ...{ kind: kind("close"), handle: number },
@@ -169,6 +170,7 @@ suite("link frames", (test) => {
       },
       { kind: "follow" },
       { kind: "nodes", cluster: "c", addresses: ["a:1"], splitClusters: ["d"] },
+      { kind: "leaderless", isLeaderless: true },
       { kind: "part", handle: 1, bytes: a },
       { kind: "close", handle: 1, reason: "refused", error: "e" },
       {
@@ -189,6 +191,7 @@ suite("link frames", (test) => {
         "070103010d01aa01bbaa",
         "0b",
         "0c01630103613a31010164",
+        "1e01",
         "0a01aa",
         "0801010165",
         "090102016301010708",

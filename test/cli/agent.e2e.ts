@@ -5,6 +5,7 @@ import { Redis } from "ioredis";
 import * as assert from "uvu/assert";
 import { agentConnector } from "../../src/client/index.ts";
 import { ManagedProcess } from "../support/managed-process.ts";
+import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { paxlockCommand, runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import { encodeCommand, RespClient } from "../support/resp-client.ts";
@@ -66,6 +67,33 @@ suite(
           assert.is(await client.reply(), 1);
           assert.is((await agent.waitForExit(30_000)).code, 0);
           client.close();
+        });
+      });
+    });
+
+    test("without a majority, its log, its readiness checks and the commands name the cause", async () => {
+      await withPaxlockCluster({}, async (cluster) => {
+        const [port, metrics] = [await freePort(), `127.0.0.1:${await freePort()}`];
+        const nodes = cluster.ids.map((id) => `127.0.0.1:${cluster.clientPort(id)}`);
+        const args = ["--port", `${port}`, "--address", nodes.join()];
+        await withAgent([...args, "--metrics-address", metrics], async (agent) => {
+          await logs(agent, "ready, using");
+          for (const id of [1, 2]) await cluster.node(id).kill();
+          await logs(agent, "a majority of the nodes is down");
+
+          const response = await fetch(`http://${metrics}/readyz`);
+          assert.match(`${response.status} ${await response.text()}`, /^503 .*a majority/);
+          const run = (...words: string[]) =>
+            runPaxlock([...words, "--port", `${port}`], { limitMs: 60_000 });
+          const [readiness, status, ...others] = await Promise.all([
+            ready(args, "3s"),
+            run("status"),
+            run("call", "PING"),
+            run("info", "job"),
+          ]);
+          assert.match(readiness.stderr, "CLUSTERDOWN");
+          assert.match(status.stdout, /no leader/);
+          for (const { stderr } of others) assert.match(stderr, "a majority of the nodes is down");
         });
       });
     });

@@ -40,6 +40,7 @@ export const AGENT_THEMES = [
   "rolling",
   "overload",
   "delays",
+  "outage",
   "chaos",
   "split",
   "restore",

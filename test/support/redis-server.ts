@@ -11,6 +11,8 @@ export interface RedisServer {
   readonly directory: string;
   /** Opens a connection, which is closed automatically with the server. */
   client(): Promise<RespClient>;
+  /** Stops the server, runs `body`, and starts another process with the same port and directory. */
+  whileStopped(body: () => Promise<void>): Promise<void>;
 }
 
 export interface RedisOptions {
@@ -26,7 +28,9 @@ export async function withRedisServer<T>(
   body: (redis: RedisServer) => T | Promise<T>,
 ): Promise<T> {
   return withTemporaryDirectory(async (directory) => {
-    const { server, port } = await start(program, directory, args);
+    const first = await start(program, directory, args);
+    const { port } = first;
+    let { server } = first;
     const clients: RespClient[] = [];
     try {
       return await body({
@@ -37,6 +41,11 @@ export async function withRedisServer<T>(
           const client = await RespClient.connect({ port });
           clients.push(client);
           return client;
+        },
+        whileStopped: async (during) => {
+          await server.end("SIGTERM");
+          await during();
+          ({ server } = await start(program, directory, args, port));
         },
       });
     } finally {
@@ -50,11 +59,12 @@ async function start(
   program: Program,
   directory: string,
   args: readonly string[],
+  fixedPort?: number,
 ): Promise<{ server: ManagedProcess; port: number }> {
   const command = findProgram(program);
   if (command === null) throw new Error(`${program} is not installed; declare it in "needs"`);
   for (let attempt = 1; ; attempt += 1) {
-    const port = await freePort();
+    const port = fixedPort ?? (await freePort());
     const address = ["--port", String(port), "--bind", "127.0.0.1", "--dir", directory];
     const memory = ["--save", "", "--appendonly", "no"];
     const server = new ManagedProcess({ command, args: [...address, ...memory, ...args] });

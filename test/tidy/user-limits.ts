@@ -102,6 +102,7 @@ export const USER_LIMITS: ReadonlyMap<string, readonly LimitRow[]> = new Map<str
     "Agents",
     [
       "AGENT_PATIENCE_MS",
+      "AGENT_OUTAGE_MS",
       "STREAM_KEPT_BYTES_MAX",
       "AGENT_KEPT_BYTES_MAX",
       "AGENT_OUTPUT_BYTES_MAX",

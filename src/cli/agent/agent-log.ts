@@ -1,4 +1,5 @@
 /** Writes the events of the agent to its log. */
+import { OUTAGE_TEXT } from "../../agent/outage.ts";
 import type { AgentEvent } from "../../agent/ports.ts";
 import { unreachable } from "../../base/assert.ts";
 import type { Logger } from "../../node/log.ts";
@@ -26,6 +27,8 @@ export class AgentLog {
       }
       case "unusable":
         return log.warn(`cannot use ${event.address}: ${event.problem}`);
+      case "outage":
+        return log.warn(`not ready: ${OUTAGE_TEXT}`);
       case "relaying":
         return log.warn(
           `ready, but only relaying to ${event.address}: until the cluster is upgraded to 0.11.0 and feature level 14, a connection closes when its node fails`,

@@ -5,6 +5,7 @@
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { Agent } from "../../agent/agent.ts";
+import { OUTAGE_TEXT } from "../../agent/outage.ts";
 import type { AgentEvent } from "../../agent/ports.ts";
 import { ReplyLine } from "../../agent/reply-line.ts";
 import { errorMessage } from "../../base/error-message.ts";
@@ -111,6 +112,7 @@ function metric(suffix: string, help: string, value: number, labels = ""): strin
 
 /** Sends PAXOS.HEALTH on the path of the application's requests, which includes the login. Returns the problem, or null. */
 async function checkHealth(agent: Agent): Promise<string | null> {
+  if (agent.isInOutage) return OUTAGE_TEXT;
   if (!agent.isReady) return "the agent has found no ready node; its log says why";
   const reply = new ReplyLine();
   let resolve: (problem: string | null) => void = ignore;

@@ -14,6 +14,7 @@ import { Namespaces } from "../locks/namespaces.ts";
 import { complain, EXIT, UsageError } from "../output/complain.ts";
 import type { SplitOptions } from "../own-options.ts";
 import { withPasswordSource } from "./node-client.ts";
+import { outageCause } from "./outage-cause.ts";
 import { databaseOf, targetOf } from "./target.ts";
 import { tlsFailure } from "./tls-failure.ts";
 
@@ -49,7 +50,11 @@ export async function withClient(
     await use(first, namespaces);
   } catch (thrown) {
     if (!(thrown instanceof PaxlockError)) throw thrown;
-    complain(withPasswordSource(messageOf(thrown), passwordSource), exitCodeOf(thrown));
+    const [endpoint] = endpoints;
+    const mayBeAgent = endpoint !== undefined && endpoints.length === 1 && tls === undefined;
+    const isSilent = thrown instanceof UnavailableError && !thrown.message.includes("CLUSTERDOWN");
+    const cause = mayBeAgent && isSilent ? await outageCause(endpoint) : "";
+    complain(withPasswordSource(messageOf(thrown), passwordSource) + cause, exitCodeOf(thrown));
   } finally {
     await namespaces.close();
   }

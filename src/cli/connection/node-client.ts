@@ -18,6 +18,7 @@ import {
   type ClientReply,
 } from "../../resp/reply-parser.ts";
 import { Unavailable } from "../output/complain.ts";
+import { outageCause } from "./outage-cause.ts";
 import { tlsFailure } from "./tls-failure.ts";
 
 export interface NodeAddress {
@@ -205,7 +206,10 @@ export class NodeClient {
         this.#waiting.push({ resolve, reject });
       });
     } catch (thrown) {
-      throw new NodeUnreachable(thrown instanceof Error ? thrown.message : String(thrown));
+      const cause = this.#mayBeDelayed(args) ? await outageCause(this.endpoint) : "";
+      throw new NodeUnreachable(
+        (thrown instanceof Error ? thrown.message : String(thrown)) + cause,
+      );
     } finally {
       clearTimeout(timer);
     }
@@ -218,6 +222,12 @@ export class NodeClient {
 
   close(): void {
     this.#fail(new Error("the connection is closed"));
+  }
+
+  /** True if the peer may be an agent that has delayed the connection's first request. */
+  #mayBeDelayed([name = ""]: readonly string[]): boolean {
+    const socket = this.#socket;
+    return !(socket instanceof TLSSocket) && socket.bytesRead === 0 && !/^paxos\./i.test(name);
   }
 
   #receive(text: string): void {

@@ -1,6 +1,6 @@
 /** Sends the node's status on all links periodically, so that idle agents need not ask for it. */
 import type { StatusFrame } from "../../agent/frames.ts";
-import { HEARTBEAT_MS, LATE_MS } from "../../agent/frames.ts";
+import { HEARTBEAT_MS, LATE_MS, REVISIONS } from "../../agent/frames.ts";
 import type { Millis } from "../../base/ids.ts";
 import type { Clock, Scheduler } from "../../base/ports.ts";
 import type { Link } from "./link.ts";
@@ -17,10 +17,14 @@ export interface HeartbeatHost {
   readonly links: ReadonlyMap<number, Link>;
   /** `isUrgent` starts a check of the leaders. */
   status(isUrgent: boolean): StatusFrame;
+  /** True if the node knows the leader of a group that has hash slots. */
+  hasLeader(): boolean;
 }
 
 export class Heartbeats {
   readonly #host: HeartbeatHost;
+  /** The links whose agents know that this node has no leader. */
+  readonly #warned = new WeakSet<Link>();
   #isRunning = false;
   #steppedAtMs: Millis = 0;
   #hasWatched = false;
@@ -50,13 +54,24 @@ export class Heartbeats {
     const status = this.#host.status(this.#hasWatched && isDue(CHECK_MS, 0));
     const isStalled = status.stalledMs >= LATE_MS;
     const isNews = isStalled && !this.#wasStalled;
+    const isLeaderless = status.state === "unready" && !this.#host.hasLeader();
     this.#steppedAtMs = nowMs;
     this.#wasStalled = isStalled;
     this.#hasWatched = false;
     for (const link of links.values()) {
       const { id, isWatched } = link;
       this.#hasWatched ||= isWatched;
-      if ((isWatched && isNews) || isDue(HEARTBEAT_MS[isWatched ? "watched" : "other"], id))
+      const hasChanged =
+        link.revision >= REVISIONS.v0_14 && this.#warned.has(link) !== isLeaderless;
+      if (hasChanged) {
+        if (!this.#warned.delete(link)) this.#warned.add(link);
+        link.send({ kind: "leaderless", isLeaderless });
+      }
+      if (
+        hasChanged ||
+        (isWatched && isNews) ||
+        isDue(HEARTBEAT_MS[isWatched ? "watched" : "other"], id)
+      )
         link.sendHeartbeat(status);
     }
   }

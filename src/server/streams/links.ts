@@ -12,6 +12,7 @@ import { clusterIdOf } from "../../cluster/status/status.ts";
 import { isWord } from "../../commands/arguments.ts";
 import { agentFindings } from "../../commands/paxos/fleet.ts";
 import type { NodeCore } from "../../core/node-core.ts";
+import { hasLeader } from "../../group/group.ts";
 import type { Connection } from "../connection.ts";
 import * as errors from "../error-replies.ts";
 import { LockPushes } from "../locks/lock-pushes.ts";
@@ -79,6 +80,8 @@ export class Links {
       scheduler: core.scheduler,
       links: this.#links,
       status: (isUrgent) => ({ ...this.#status(isUrgent ? "urgent" : "idle"), isReply: false }),
+      hasLeader: () =>
+        core.groups.some((group) => group.summary.slots.size > 0 && hasLeader(group)),
     });
   }
 

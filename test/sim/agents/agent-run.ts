@@ -31,6 +31,7 @@ import type { Command, Result } from "./connection.ts";
 import { AppConnection } from "./connection.ts";
 import { isFailure, Ledger } from "./ledger.ts";
 import { inject, SILENT_FAULTS } from "./node-faults.ts";
+import { Outage, OUTAGE_FAULTS } from "./outage.ts";
 import { PauseLimit } from "./pause-limit.ts";
 import { PopOrder } from "./pop-order.ts";
 import { destroyCluster, startBackup, startRestore } from "./restore.ts";
@@ -119,6 +120,7 @@ export class AgentRun implements AppWorld {
       rolling: () => this.#restartAll(),
       overload: () => this.#overload(),
       delays: () => this.#delay(),
+      outage: () => this.#loseMajority(),
       chaos: () => this.#chaos(),
       split: () => this.#split(),
       restore: () => this.#restore(),
@@ -154,7 +156,7 @@ export class AgentRun implements AppWorld {
   }
 
   disturbed(what: string): void {
-    if (!["chaos", "split", "restore"].includes(this.#theme))
+    if (!["outage", "chaos", "split", "restore"].includes(this.#theme))
       throw new NotAlive(`a single fault is invisible: ${what}`);
   }
 
@@ -268,6 +270,20 @@ export class AgentRun implements AppWorld {
     }
   }
 
+  #loseMajority(): void {
+    const random = this.#random;
+    const login = ["AUTH", TENANT.user, TENANT.password];
+    const outage = new Outage({ events: this.events, hosts: this.#hosts, login, random });
+    outage.schedule(500);
+    this.#pass(500);
+    for (const node of random.shuffle([...this.#cluster.nodes]).slice(1))
+      this.#inject(random.pick(OUTAGE_FAULTS), node, outage.forMs);
+    this.#pass(outage.forMs);
+    this.#until(() => outage.unrest ?? this.#unreadiness());
+    outage.audit();
+    this.#until(() => outage.unrest);
+  }
+
   #chaos(): void {
     const random = this.#random;
     const { injector, network } = this.#cluster;
@@ -379,6 +395,7 @@ export class AgentRun implements AppWorld {
     const report = (event: AgentEvent): void => {
       this.#note(`agent ${index}: ${JSON.stringify(event)}`);
       if (event.kind === "nodes-learnt") host.known = event.known;
+      if (event.kind === "outage") this.disturbed(`agent ${index} has reported an outage`);
       if (event.kind !== "moved") return;
       host.node = nodeAt(event.to);
       host.moves += 1;

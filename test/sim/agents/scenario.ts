@@ -12,6 +12,7 @@ import type { Swarm } from "../swarm.ts";
  * - `rolling`: all nodes restart gracefully, one after another. The same holds.
  * - `overload`: all nodes keep stalling, but none fails. The agents must not keep moving.
  * - `delays`: links are late, but no node fails. No connection may close, whatever its commands.
+ * - `outage`: all nodes but one fail for a while. The agents must look like a stopped Redis.
  * - `chaos`: faults overlap. Connections may close and get errors, but every reply must be true.
  * - `split`: the tenant leaves with three nodes, while nodes fail. The same holds.
  * - `restore`: a new cluster is restored at the addresses of a lost one. No connection may continue there.
@@ -53,6 +54,7 @@ export function drawTheme(random: Prng): Theme {
   if (random.split("restore").chance(1, 20)) return "restore";
   if (random.split("turnover").chance(1, 30)) return "turnover";
   if (random.split("delays").chance(1, 8)) return "delays";
+  if (random.split("outage").chance(1, 25)) return "outage";
   if (random.chance(1, 30)) return "split";
   if (random.chance(1, 8)) return random.pick(["rolling", "overload"] as const);
   return random.pick(["single", "chaos"] as const);
