@@ -170,7 +170,7 @@ export class Agent {
     const stream = new Stream(this.#streamOwner, pipe, port);
     const connection: Connection = { pipe, events: stream };
     this.#streams.set(stream, connection);
-    if (this.#onStopped !== null || this.#isStopped) stream.finish();
+    if (this.#onStopped !== null || this.#isStopped) stream.stop();
     return {
       data: (bytes) => connection.events.data(bytes),
       drained: () => connection.events.drained(),
@@ -194,7 +194,7 @@ export class Agent {
   /** Reads no further commands, delivers the outstanding replies, closes all connections and links, and calls `done`. */
   stop(done: () => void): void {
     this.#onStopped = done;
-    for (const stream of [...this.#streams.keys()]) stream.finish();
+    for (const stream of [...this.#streams.keys()]) stream.stop();
     for (const relay of [...this.#relays]) relay.ended();
     this.#stopIfDone();
   }

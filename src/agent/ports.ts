@@ -9,7 +9,7 @@ export interface Pipe {
   write(bytes: Uint8Array): boolean;
   /** Closes this side's output, and keeps reading. */
   end(): void;
-  /** Sends the written bytes, and then closes the pipe completely. No further event is needed. */
+  /** Sends the written bytes, and then closes the pipe completely. No further event is needed. It may be repeated. */
   close(): void;
   /** Closes the pipe at once. No further event is needed. */
   destroy(): void;

@@ -71,6 +71,7 @@ export class Stream implements PipeEvents, LinkedStream {
   #window = 0;
   #isPaused = false;
   #hasInputEnded = false;
+  #isStopping = false;
   #isEndSent = false;
   #hasGivenUp = false;
   #isClosed = false;
@@ -155,7 +156,7 @@ export class Stream implements PipeEvents, LinkedStream {
     // The application may repeat these commands on another connection, so a move must not run them late.
     const waitedMs = this.#owner.ports.clock.monotonicMs() - this.progressAtMs;
     this.#hasGivenUp = this.hasRequests && waitedMs > GIVING_UP_MS;
-    this.finish();
+    this.#finish();
   }
 
   /** The commands still run, because a client may send an unlock and reset its connection. */
@@ -165,7 +166,20 @@ export class Stream implements PipeEvents, LinkedStream {
   }
 
   /** Accepts no further input, and closes the connection after the outstanding replies. */
-  finish(): void {
+  stop(): void {
+    this.#isStopping = true;
+    this.#finish();
+    this.#closeIfStopped();
+  }
+
+  /** A pool would send its next command to a connection that stays open until the node has ended the stream. */
+  #closeIfStopped(): void {
+    if (!this.#isStopping || this.hasRequests || this.#isClosed) return;
+    this.#isStopping = false;
+    this.#pipe.close();
+  }
+
+  #finish(): void {
     if (this.#isClosed) return;
     this.#hasInputEnded = true;
     if (this.#link !== null) this.#send();
@@ -268,6 +282,7 @@ export class Stream implements PipeEvents, LinkedStream {
       this.#returnCredit();
     }
     this.#noteWaiting();
+    this.#closeIfStopped();
     if (this.#link !== null && !this.#owner.isCurrent(this.#link)) this.leaveIfIdle();
   }
 

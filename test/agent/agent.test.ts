@@ -506,6 +506,18 @@ suite("agent: stopping", (test) => {
     assert.throws(() => cluster.events.step(), /no event is left/);
   });
 
+  test("an idle connection closes at once, although its node has yet to end the stream", () => {
+    const { cluster, agent, client } = started();
+    const { node } = agent;
+    let stops = 0;
+    node.freeze(100);
+    agent.core.stop(() => (stops += 1));
+    assert.equal([stops, client.isClosed], [0, true]);
+
+    cluster.pass(200);
+    assert.equal([stops, node.frames.some(({ kind }) => kind === "end")], [1, true]);
+  });
+
   test("an agent without a node stops when its requests have waited for five seconds", () => {
     const { cluster, agent, client } = started();
     let stops = 0;
