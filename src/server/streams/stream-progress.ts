@@ -109,8 +109,8 @@ export class StreamProgress {
   #resentThrough: number;
   /** Of the commands that need a tie, those up to here may have started. */
   readonly #startedThrough: number;
-  /** A node that does not stop behind a login may have run the commands up to here. */
-  readonly #noBarrierThrough: number;
+  /** A node that does not stop behind a login may have run the commands up to here. They are all resent. */
+  #noBarrierThrough: number;
   /** False for an agent before 0.13.0, which knows neither ties nor barriers nor attempts. */
   readonly #hasHistory: boolean;
 
@@ -145,7 +145,7 @@ export class StreamProgress {
     this.#replayedThrough = answered;
     this.#resentThrough = resentThrough;
     this.#startedThrough = history?.tiedThrough ?? resentThrough;
-    this.#noBarrierThrough = history?.noBarrierThrough ?? resentThrough;
+    this.#noBarrierThrough = Math.min(history?.noBarrierThrough ?? Infinity, resentThrough);
     this.#hasHistory = history !== undefined;
     this.#decided = answered;
     this.#answered = answered;
@@ -330,7 +330,7 @@ export class StreamProgress {
       this.#hasQueuedRedirect &&= reply.hasTransaction;
     } else if (reply.wasNamedWait) {
       if (reply.isError) this.#keptThrough = Math.max(this.#keptThrough, offset);
-    } else if (kind === "blocking" && !this.#isPinned) {
+    } else if (kind === "blocking" && !this.#isPinned && this.#state.kind !== "refusing") {
       // The commands behind a long wait have stamps that are too old for receipts.
       this.#unnamedThrough = reply.received;
     }
@@ -358,6 +358,7 @@ export class StreamProgress {
     const state = this.#state;
     if (state.kind !== "awaiting-delivery" || state.offset !== this.#delivered) return false;
     this.#resentThrough = Math.min(this.#resentThrough, this.#answered);
+    this.#noBarrierThrough = Math.min(this.#noBarrierThrough, this.#resentThrough);
     this.#state = OPEN;
     return true;
   }
@@ -418,9 +419,15 @@ export class StreamProgress {
     assert(this.#delivered <= this.#answered, "only a reply is delivered");
     assert(this.#answered <= this.#decided, "only a decided command is answered");
     assert(this.#keptThrough >= this.#resentThrough, "[S2] a resent command keeps its receipt");
+    assert(
+      this.#noBarrierThrough <= this.#resentThrough,
+      "only a resent command has run elsewhere",
+    );
     assert(!this.#isPinned || !this.isResumable, "[S8] a pinned stream never moves");
     if (state.kind === "awaiting-delivery")
       assert(this.#decided === state.offset, "[S10] nothing starts behind a barrier");
+    if (state.kind === "refusing")
+      assert(this.#unnamedThrough >= state.through, "[S1] a refused command cannot move");
   }
 }
 
