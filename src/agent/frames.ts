@@ -143,6 +143,8 @@ export interface ReportFrame {
   readonly kind: "report";
   readonly report: SelfReport;
   readonly login: Login | null;
+  /** Present if the agent sends `report-moved` before it closes the link or stops. Since revision 4. */
+  readonly saysGoodbye?: true;
 }
 
 export type AgentFrame =
@@ -157,7 +159,7 @@ export type AgentFrame =
   /** The stream has left this link. The node drops the commands that have not started. */
   | (OnStream & { readonly kind: "leave" })
   | ReportFrame
-  /** The agent now reports to another node. */
+  /** The agent now reports to another node, or is stopping. */
   | { readonly kind: "report-moved" }
   /** Selects the interval of heartbeats. The agent watches a link while it expects messages or late replies there. */
   | { readonly kind: "watch"; readonly isWatched: boolean }
@@ -338,6 +340,7 @@ export function writeFrame(writer: ByteWriter, frame: AgentFrame | NodeFrame): v
     case "report":
       writeSelfReport(writer, frame.report);
       writeLogin(writer, frame.login);
+      if (frame.saysGoodbye === true) writer.u8(1);
       break;
     case "watch":
       writer.u8(Number(frame.isWatched));
@@ -436,8 +439,7 @@ export function decodeNodeFrame(body: Uint8Array): NodeFrame | null {
 
 function readAgentFrame(reader: ByteReader): AgentFrame | null {
   const code = reader.u8();
-  if (code === CODES.report)
-    return { kind: "report", report: readSelfReport(reader), login: readLogin(reader) };
+  if (code === CODES.report) return readReport(reader);
   if (code === CODES["report-moved"]) return { kind: "report-moved" };
   if (code === CODES.watch) return { kind: "watch", isWatched: readFlag(reader) };
   if (code === CODES.follow) return { kind: "follow" };
@@ -465,6 +467,15 @@ function readAgentFrame(reader: ByteReader): AgentFrame | null {
     default:
       return null;
   }
+}
+
+function readReport(reader: ByteReader): ReportFrame {
+  const frame: ReportFrame = {
+    kind: "report",
+    report: readSelfReport(reader),
+    login: readLogin(reader),
+  };
+  return reader.remaining > 0 && readFlag(reader) ? { ...frame, saysGoodbye: true } : frame;
 }
 
 function readCredit(reader: ByteReader, handle: number): CreditFrame | RevisionFrame {

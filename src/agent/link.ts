@@ -73,6 +73,7 @@ export class Link<Stream extends LinkedStream> {
   #statusAtMs: Millis = 0;
   #nextHandle = 1;
   #hasRequestedNodes = false;
+  #owesGoodbye = false;
   #isClosed = false;
   #isFlushScheduled = false;
   #greeting: ReplyLine | null = new ReplyLine();
@@ -169,6 +170,7 @@ export class Link<Stream extends LinkedStream> {
   send(frame: AgentFrame): void {
     if (this.#isClosed) return;
     writeFrame(this.#writer, frame);
+    if (frame.kind === "report") this.#owesGoodbye = frame.saysGoodbye === true;
     if (this.#isFlushScheduled) return;
     this.#isFlushScheduled = true;
     this.#ports.scheduler.defer(this.#flushAsScheduled);
@@ -198,9 +200,11 @@ export class Link<Stream extends LinkedStream> {
   /** Closes the link without notifying its owner. */
   close(): void {
     if (this.#isClosed) return;
+    if (this.#owesGoodbye) writeFrame(this.#writer, { kind: "report-moved" });
     this.flush();
     this.#isClosed = true;
-    this.#pipe.destroy();
+    if (this.#owesGoodbye) this.#pipe.close();
+    else this.#pipe.destroy();
   }
 
   /** Like {@link close}, but returns the connection instead of closing it. Its input is ignored. */

@@ -54,6 +54,8 @@ export interface AgentPorts {
   readonly scheduler: Scheduler;
   /** How `paxlock agents` shows this agent. */
   readonly identity?: { readonly host: string; readonly version: string };
+  /** True if the process always stops its agent before it exits. The nodes then report any other end. */
+  readonly saysGoodbye?: boolean;
   /** Connects to a node's client port. Bytes that are written before the connection is up are queued. */
   dial(address: string, events: PipeEvents): Pipe;
   /** Returns a number from 0 up to, but excluding, 1. */

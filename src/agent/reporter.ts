@@ -1,5 +1,5 @@
 /** Keeps one node informed about this agent, so that the cluster lists each agent once. Only changes are sent. */
-import type { Millis } from "../base/ids.ts";
+import type { Millis, NodeId } from "../base/ids.ts";
 import { REVISIONS } from "./frames.ts";
 import type { Link, LinkedStream } from "./link.ts";
 import { OUTAGE_TEXT } from "./outage.ts";
@@ -29,6 +29,8 @@ export class Reporter {
   #problem: { readonly text: string; readonly atMs: Millis } | null = null;
   #checkedAtMs: Millis;
   #sent: { readonly link: AnyLink; readonly content: string } | null = null;
+  /** For each node that has had a report, the link that carried it. That link may have failed without a goodbye. */
+  readonly #carriers = new Map<NodeId, AnyLink>();
 
   constructor(ports: AgentPorts, situation: () => Situation) {
     this.#ports = ports;
@@ -77,11 +79,23 @@ export class Reporter {
     const link = able.find((one) => one === current) ?? able[0];
     if (link === undefined) return;
     const [report, login] = [this.report(), this.#ports.login()];
+    const saysGoodbye = this.#ports.saysGoodbye === true && link.revision >= REVISIONS.v0_14;
+    for (const other of able) if (other !== link) this.#showAlive(other, report);
     const content = JSON.stringify([{ ...report, problemAgeMs: 0 }, this.#problem, login]);
     if (link !== this.#sent?.link) this.#sent?.link.send({ kind: "report-moved" });
     else if (content === this.#sent.content) return;
     this.#sent = { link, content };
-    link.send({ kind: "report", report, login });
+    if (saysGoodbye) this.#carriers.set(link.status?.node ?? 0, link);
+    link.send({ kind: "report", report, login, ...(saysGoodbye && { saysGoodbye }) });
+  }
+
+  /** Keeps a node that has lost its link from listing the agent as vanished. */
+  #showAlive(link: AnyLink, report: SelfReport): void {
+    const node = link.status?.node ?? 0;
+    if ((this.#carriers.get(node) ?? link) === link) return;
+    this.#carriers.delete(node);
+    link.send({ kind: "report", report, login: null });
+    link.send({ kind: "report-moved" });
   }
 }
 

@@ -168,6 +168,13 @@ suite("link frames", (test) => {
         ...{ kind: "out", handle: 1, answered: 3, restart: 2, state: a, cursor: b, bytes: a },
         ...{ isResumable: true, isListening: false },
       },
+      {
+        ...{ kind: "report", login: null, saysGoodbye: true },
+        report: {
+          ...{ id: "i", host: "h", version: "v", node: 1, connections: 2, usableNodes: [] },
+          ...{ spareAddresses: 3, problem: "", problemAgeMs: 0 },
+        },
+      },
       { kind: "follow" },
       { kind: "nodes", cluster: "c", addresses: ["a:1"], splitClusters: ["d"] },
       { kind: "leaderless", isLeaderless: true },
@@ -189,6 +196,7 @@ suite("link frames", (test) => {
         "0501",
         "0601",
         "070103010d01aa01bbaa",
+        "160169016801760102000300000001",
         "0b",
         "0c01630103613a31010164",
         "1e01",
