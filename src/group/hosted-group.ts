@@ -61,6 +61,11 @@ export interface HostedGroup {
   readonly isInService: boolean;
   /** The time until all write freezes have ended [R1], or 0. A follower counts from its last entry. */
   readonly freezeMs: Millis;
+  /**
+   * By node, a count that changes whenever a slot move brings one of its connected sessions. Null while slots may be
+   * about to arrive.
+   */
+  readonly sessionArrivals: ReadonlyMap<NodeId, number> | null;
   /** Starts a leadership transfer. Returns false if `to` cannot take over now. */
   handOver(to: NodeId): boolean;
   /** Sets whether the leader sends proposals to only a majority at first. */

@@ -230,6 +230,11 @@ export class Inspector {
     return this.#keyspace.lockVersion;
   }
 
+  /** See `SessionTable.arrivals`. */
+  get sessionArrivals(): ReadonlyMap<NodeId, number> {
+    return this.#keyspace.locks.sessions.arrivals;
+  }
+
   /** The number of requests that wait for a lock. */
   get waiterCount(): number {
     return this.#keyspace.locks.waiters.rows.size;

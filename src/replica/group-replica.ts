@@ -241,6 +241,12 @@ export class GroupReplica implements ReplicaPort, GroupState {
     return this.#unfinished === null ? (this.proposals.oldest?.wallMs ?? 0) : 0;
   }
 
+  get sessionArrivals(): ReadonlyMap<NodeId, number> | null {
+    return this.proposals.bringsSlots || this.isApplying
+      ? null
+      : this.#machine.inspect.sessionArrivals;
+  }
+
   get progress(): LogProgress {
     return this.paxos;
   }

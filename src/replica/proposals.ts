@@ -134,6 +134,12 @@ export class Proposals {
     );
   }
 
+  /** True if a batch that is not applied yet may bring slots into the group. */
+  get bringsSlots(): boolean {
+    const batches = [...this.#inFlight.map(({ batch }) => batch), ...this.#waiting];
+    return batches.some(({ operations }) => operations.some(mayBringSlots));
+  }
+
   /** The batch that holds the newest operation, or null. A read that must follow all writes joins this batch. */
   get newest(): Batch | null {
     return this.#waiting.at(-1) ?? this.#lastProposed;
@@ -373,6 +379,10 @@ export class Proposals {
 function cancelNodeLosses(batch: Batch): void {
   for (const [index, { kind }] of batch.operations.entries())
     if (kind === "lock-node-lost") batch.cancel(index);
+}
+
+function mayBringSlots(operation: Operation): boolean {
+  return operation.kind === "move-step" && ["enter", "return"].includes(operation.step.step);
 }
 
 /** Checks whether an operation may remove scripts from the cache. Adding one script can evict another. */

@@ -2,7 +2,8 @@
  * Ends the lock sessions of failed nodes, so that their unreachable clients do not block other clients.
  *
  * A group's leader ends the sessions of every node that has been silent for the session timeout. A new leader starts
- * the timeout afresh, and a former leader drops its uncommitted decisions.
+ * the timeout afresh, and a former leader drops its uncommitted decisions. A slot move that brings a session of the
+ * node also starts it afresh, because the other group's leader may have heard from the node until then.
  *
  * A restarted node ends the sessions of its own earlier boots, whose connections no longer exist.
  * With placement, the node may have no replica of the group, so the leader also does that, using the node's reports.
@@ -23,13 +24,23 @@ import { isFormerMember } from "./roster-policy.ts";
 /** The time that resent waits need to reach a new leader. Meanwhile, a pop whose client has gone can take an element. */
 const TAKEOVER_MS: Millis = 200;
 
+interface Term {
+  readonly ballot: Ballot;
+  /** The tick at which the ballot was first seen here. */
+  readonly sinceTick: number;
+  /** By node, its count in `HostedGroup.sessionArrivals`, and the tick at which that was first seen. */
+  readonly arrivals: Map<NodeId, { readonly count: number; readonly tick: number }>;
+  /** True if sessions may be about to arrive, ahead of any decision that is made now. */
+  isMoving: boolean;
+}
+
 export class LostNodes {
   readonly #context: NodeContext;
   readonly #cleanups: LockCleanups;
   /** The tick at which the last message from each node arrived. */
   readonly #heardTick = new Map<NodeId, number>();
-  /** For each group that this node leads, its ballot and the tick at which that was first seen here. */
-  readonly #terms = new Map<GroupId, { readonly ballot: Ballot; readonly sinceTick: number }>();
+  /** For each group that this node leads. */
+  readonly #terms = new Map<GroupId, Term>();
   /** The tick at which a quarantined replica was first seen to have sessions, by group, node and boot. */
   readonly #quarantinedTick = new Map<string, number>();
 
@@ -44,7 +55,7 @@ export class LostNodes {
 
   /** Ends the sessions of lost nodes. Call this several times per session timeout. */
   run(): void {
-    const { self, tick, groups, catalog, timings } = this.#context;
+    const { self, groups, catalog, timings } = this.#context;
     const graceMs = timings.sessionGraceMs;
     // A removed node is cut off before it learns of its removal and exits. Until then, its clients stay connected and
     // rely on their bound locks, so its timeout starts only when the removal is recorded.
@@ -52,11 +63,7 @@ export class LostNodes {
       if (!isRemoved && isFormerMember(this.#context, node)) this.heard(node);
     }
     for (const group of groups) {
-      // Another node may have led between two runs.
-      const { ballot } = group.summary;
-      if (group.hosted?.leads !== true) this.#terms.delete(group.id);
-      else if (this.#terms.get(group.id)?.ballot !== ballot)
-        this.#terms.set(group.id, { ballot, sinceTick: tick });
+      this.#followTerm(group);
       const sessions = group.hosted?.queries.sessions(0) ?? [];
       for (const [node, boot] of this.#lostBoots(group.id, sessions)) {
         const hasStreams = sessions.some(
@@ -70,6 +77,25 @@ export class LostNodes {
           : { name, isSingleAttempt: true };
         this.#cleanups.send(group.id, { kind: "lock-node-lost", node, boot, graceMs }, options);
       }
+    }
+  }
+
+  #followTerm({ id, summary: { ballot }, hosted }: Group): void {
+    if (hosted?.leads !== true) {
+      this.#terms.delete(id);
+      return;
+    }
+    const { tick } = this.#context;
+    let term = this.#terms.get(id);
+    // Another node may have led between two runs.
+    if (term?.ballot !== ballot) {
+      term = { ballot, sinceTick: tick, arrivals: new Map(), isMoving: false };
+      this.#terms.set(id, term);
+    }
+    const { sessionArrivals } = hosted;
+    term.isMoving = sessionArrivals === null;
+    for (const [node, count] of sessionArrivals ?? []) {
+      if (term.arrivals.get(node)?.count !== count) term.arrivals.set(node, { count, tick });
     }
   }
 
@@ -96,14 +122,14 @@ export class LostNodes {
   }
 
   #isLost(group: GroupId, node: NodeId, boot: number): boolean {
-    const leaderSince = this.#terms.get(group)?.sinceTick;
-    if (leaderSince === undefined) return false;
+    const term = this.#terms.get(group);
+    if (term === undefined || term.isMoving) return false;
     const { tick, timings } = this.#context;
     const heardTick = Math.min(
       this.#heardTick.get(node) ?? -Infinity,
       this.#quarantinedSince(group, node, boot),
     );
-    const silentSince = Math.max(leaderSince, heardTick);
+    const silentSince = Math.max(term.sinceTick, heardTick, term.arrivals.get(node)?.tick ?? 0);
     return (tick - silentSince) * timings.tickMs >= timings.sessionTimeoutMs;
   }
 

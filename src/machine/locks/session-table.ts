@@ -24,6 +24,8 @@ export class SessionTable {
   readonly lost: LostSessions;
   /** Set by a read whose reply depends on whether a bound hold's session is connected. It is not replicated. */
   sawBoundHold = false;
+  /** By node, how many of its connected sessions slot moves have brought. It is not replicated, and only ever compared. */
+  readonly arrivals = new Map<NodeId, number>();
   readonly #byId = new KeyMap<Session>();
   /** Recently used node descriptions, which new sessions share to save memory. */
   readonly #cachedNodes: SessionNodes[] = [];

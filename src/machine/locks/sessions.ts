@@ -110,6 +110,7 @@ export function mergeSession(
   endsMs: Millis,
 ): void {
   const { sessions } = keyspace.locks;
+  if (endsMs === 0) sessions.arrivals.set(from.node, (sessions.arrivals.get(from.node) ?? 0) + 1);
   const known = sessions.find(from.session);
   if (known === null) {
     sessions.ensure(from);
