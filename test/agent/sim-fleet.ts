@@ -6,6 +6,7 @@ import type { NodeId } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 import type { NodeCore } from "../../src/core/node-core.ts";
 import { DEFAULT_TIMINGS } from "../../src/group/timings.ts";
+import { parseReply } from "../../src/resp/reply-parser.ts";
 import { AppConnection, type Result } from "../sim/agents/connection.ts";
 import { inject } from "../sim/agents/node-faults.ts";
 import { drawShape, type ChaosFault } from "../sim/agents/scenario.ts";
@@ -101,13 +102,24 @@ export class SimFleet {
     return results;
   }
 
-  /** Connects to a node without an agent. */
+  /** Connects to a node without an agent. Send one command at a time. */
   connect(node: NodeId, closed: () => void = ignore): AppConnection {
     const process = new SimProcess(this.events, { turnUs: 0 }, ignore);
     const server = this.#frontEnds.get(node);
     const accept: Agent["accept"] = (client) => {
-      const close = (): void => client.close();
-      const events = { data: (bytes: Uint8Array) => void client.write(bytes), drained: ignore };
+      const close = (): void => {
+        client.close();
+        wire.close();
+      };
+      let unread = "";
+      // An `AppConnection` expects whole replies, as an agent writes them.
+      const data = (bytes: Uint8Array): void => {
+        unread += Buffer.from(bytes).toString("latin1");
+        if (parseReply(unread) === null) return;
+        client.write(Buffer.from(unread, "latin1"));
+        unread = "";
+      };
+      const events = { data, drained: ignore };
       const listening = server?.isListening === true ? server : null;
       const wire = this.wires.dial(node, listening, process, {
         ...events,
