@@ -128,7 +128,7 @@ export function votesMaxOf(keyspace: VoteStore): number {
 }
 
 /** Returns the keys of this name that have a lease in a Redlock database, including overdue ones. */
-export function leasedItems(keyspace: VoteStore, key: string): Item[] {
+function leasedItems(keyspace: VoteStore, key: string): Item[] {
   const votes: Item[] = [];
   for (let db = DATABASES; isRedlockDatabase(db); db += 1) {
     const item = keyspace.hasKeysIn(db) ? keyspace.database(db).get(key) : undefined;

@@ -8,35 +8,20 @@
  * [V4] A lock gets its token when the quorum forms, and keeps it until the quorum is lost. Tokens therefore increase
  *      from holder to holder, in whatever order their votes were cast. A value that regains the quorum gets a new token.
  * [V5] A lock's lease ends when too few of its votes are left, so no write is needed to expire it.
- * [V6] Raising the quorum does not end a lock. Its holder may still use the shorter list of addresses.
  */
-import type { ClientIdentity } from "../../base/client-identity.ts";
-import type { Millis } from "../../base/ids.ts";
 import { DATABASES, REDLOCK_LOCKS_DATABASE, REDLOCK_RECOUNT_MAX } from "../../base/limits.ts";
 import { NameMap, NameSet } from "../../base/name-map.ts";
 import type { EventRecorder } from "../event-recorder.ts";
 import type { Ending } from "../locks/keyspace-port.ts";
-import { isLock, lockOf } from "../locks/lock-facts.ts";
-import type { LockTable } from "../locks/lock-table.ts";
+import { countQuorum } from "../legacy/quorum-locks.ts";
+import { isLock } from "../locks/lock-facts.ts";
 import { isRedlockDatabase } from "../namespace.ts";
 import type { Item } from "./item.ts";
 import { isDue } from "./item.ts";
-import type { VoteStore } from "./redlock-votes.ts";
-import { leasedItems } from "./redlock-votes.ts";
-import type { WriteLimits } from "./write-limits.ts";
+import type { TallyHost } from "./votes.ts";
+import { votesOf } from "./votes.ts";
 
-/** The part of the keyspace that the tally uses. */
-interface TallyHost extends VoteStore {
-  readonly events: EventRecorder;
-  readonly limits: WriteLimits;
-  readonly locks: LockTable;
-  lookup(db: number, key: string): Item | null;
-  create(db: number, key: string, value: string, deadlineMs: Millis, client: ClientIdentity): void;
-  update(item: Item, value: string, deadlineMs: Millis): void;
-  extend(item: Item, deadlineMs: Millis): void;
-  remove(item: Item, ending: Ending): void;
-  displace(item: Item, ending: Ending): void;
-}
+type Host = TallyHost & { readonly events: EventRecorder };
 
 /** The effect of the running operation on the votes for one key. */
 interface Change {
@@ -47,13 +32,13 @@ interface Change {
 }
 
 export class VoteTally {
-  readonly #keyspace: TallyHost;
+  readonly #keyspace: Host;
   /** The keys whose Redlock votes must be recounted. Empty between operations. */
   readonly #changed = new NameMap<Change>();
   /** The keys that the running operation may have locked through both the main port and the Redlock ports. */
   readonly #created = new NameSet();
 
-  constructor(keyspace: TallyHost) {
+  constructor(keyspace: Host) {
     this.#keyspace = keyspace;
   }
 
@@ -106,7 +91,7 @@ export class VoteTally {
       return;
     }
     const owner = this.#keyspace.database(REDLOCK_LOCKS_DATABASE).get(key)?.value;
-    const heldVotes = owner === undefined ? 0 : this.#votesOf(key, owner).length;
+    const heldVotes = owner === undefined ? 0 : votesOf(this.#keyspace, key, owner).length;
     this.#changed.set(key, { heldVotes, ending: ending ?? "released" });
   }
 
@@ -144,63 +129,16 @@ export class VoteTally {
 
   /** Deletes the votes of an owner whose lock was broken. */
   removeVotes(key: string, owner: string): void {
-    for (const vote of this.#votesOf(key, owner)) this.#keyspace.remove(vote, "broken");
+    for (const vote of votesOf(this.#keyspace, key, owner)) this.#keyspace.remove(vote, "broken");
   }
 
   /** Brings the locks up to date with their votes. */
   settle(): void {
     if (this.isSettled) return;
-    for (const [key, change] of this.#changed) this.#count(key, change);
+    for (const [key, change] of this.#changed)
+      countQuorum(this.#keyspace, key, this.quorum, change);
     for (const key of this.#created) this.#reportConflict(key);
     this.undone();
-  }
-
-  #count(key: string, { heldVotes, ending }: Change): void {
-    const keyspace = this.#keyspace;
-    const { quorum } = this;
-    const votes = this.#votesOf(key).filter((vote) => !isDue(vote, keyspace.nowMs));
-    const leading = mostAgreeing(votes);
-    const lock = keyspace.lookup(REDLOCK_LOCKS_DATABASE, key);
-    if (lock !== null) {
-      const own = votes.filter(({ value }) => value === lock.value);
-      // Two values can have a quorum if it is less than a majority, as it is just after the cluster has shrunk.
-      const isOutvoted = leading.length >= quorum && leading.length > own.length;
-      const needed = Math.max(1, Math.min(quorum, heldVotes)); // [V6]
-      if (own.length >= needed && !isOutvoted) {
-        this.#updateLease(lock, own, Math.min(quorum, own.length));
-        return;
-      }
-      keyspace.displace(lock, own.length >= needed ? "broken" : ending);
-    }
-    const vote = leading[quorum - 1];
-    if (vote === undefined) return;
-    const { value: owner, client } = vote;
-    // Create no lock if memory is full; the next write to a vote tries again [K5]. A new vote has already been checked
-    // for this space (`write-limits.ts`).
-    if (keyspace.limits.checkValueNow(REDLOCK_LOCKS_DATABASE, key, null, owner.length) !== null)
-      return;
-    const deadlineMs = nthLatest(leading, "deadlineMs", quorum);
-    keyspace.create(REDLOCK_LOCKS_DATABASE, key, owner, deadlineMs, client);
-  }
-
-  /**
-   * A client extends its votes one by one, and several of those writes move the end of the lease [V5]. Only one of them
-   * is reported as a renewal: the first after which a quorum of the votes was written closer to the present than to the
-   * lock's previous event.
-   */
-  #updateLease(lock: Item, votes: readonly Item[], quorum: number): void {
-    const keyspace = this.#keyspace;
-    const deadlineMs = nthLatest(votes, "deadlineMs", quorum);
-    if (deadlineMs === lock.deadlineMs) return;
-    const reportedMs = lock.writtenMs;
-    const votedMs = nthLatest(votes, "writtenMs", quorum);
-    if (votedMs - reportedMs > keyspace.nowMs - votedMs) {
-      keyspace.update(lock, lock.value, deadlineMs);
-      return;
-    }
-    keyspace.extend(lock, deadlineMs);
-    lock.writtenMs = reportedMs;
-    keyspace.locks.notifier.changed(lock.db, lock.key);
   }
 
   /**
@@ -220,39 +158,4 @@ export class VoteTally {
     if (item !== undefined) return isLock(item) && !isDue(item, keyspace.nowMs);
     return (keyspace.locks.findAbsent(db, key)?.lastBreak ?? null) !== null;
   }
-
-  /**
-   * Returns the votes that can be counted, including overdue ones. Only strings qualify, because other types
-   * do not use the same owner name on every port.
-   */
-  #votesOf(key: string, owner?: string): Item[] {
-    return leasedItems(this.#keyspace, key).filter(
-      (item) =>
-        item.content === null &&
-        isLock(item) &&
-        !isPortLock(item) &&
-        (owner === undefined || item.value === owner),
-    );
-  }
-}
-
-/** True for a key that LOCK.ACQUIRE has granted. On a Redlock port it is a lock of that port alone, and not a vote. */
-export function isPortLock(item: Item): boolean {
-  const lock = lockOf(item);
-  return lock !== null && (lock.exclusiveHolder !== null || lock.sharedHolders !== null);
-}
-
-/** Returns the votes for the value that has the most. */
-function mostAgreeing(votes: readonly Item[]): readonly Item[] {
-  let most: readonly Item[] = [];
-  for (const { value } of votes) {
-    if (value === most[0]?.value) continue;
-    const agreeing = votes.filter((vote) => vote.value === value);
-    if (agreeing.length > most.length) most = agreeing;
-  }
-  return most;
-}
-
-function nthLatest(votes: readonly Item[], time: "deadlineMs" | "writtenMs", n: number): Millis {
-  return votes.map((vote) => vote[time]).sort((a, b) => b - a)[n - 1] ?? 0;
 }

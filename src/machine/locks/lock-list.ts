@@ -8,7 +8,7 @@ import { matchesGlob } from "../keyspace/glob.ts";
 import type { Item } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { RowList } from "../keyspace/row-list.ts";
-import { isPortLock } from "../keyspace/vote-tally.ts";
+import { isPortLock } from "../keyspace/votes.ts";
 import type { LockListOperation } from "./lock-operation.ts";
 import type { Lock } from "./lock-records.ts";
 import { NO_OPTIONS } from "./lock-records.ts";

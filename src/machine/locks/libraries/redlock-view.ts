@@ -6,7 +6,7 @@
 import { REDLOCK_LOCKS_DATABASE } from "../../../base/limits.ts";
 import type { Reply } from "../../../base/reply.ts";
 import type { Keyspace } from "../../keyspace/keyspace.ts";
-import { isPortLock } from "../../keyspace/vote-tally.ts";
+import { isPortLock } from "../../keyspace/votes.ts";
 import { isLock } from "../lock-facts.ts";
 import { listLocks } from "../lock-list.ts";
 import type { LockBreakOperation, LockListOperation } from "../lock-operation.ts";
