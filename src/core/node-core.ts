@@ -621,7 +621,10 @@ export class NodeCore implements NodeContext {
       stampMs: () => this.stamps.nowMs(),
       placedLevel: () =>
         this.routes.map.placement === undefined ? 0 : this.group(0).summary.level,
-      historyLevel: () => (this.history.isOn ? this.group(0).summary.level : 0),
+      inheritedLevel: () => {
+        const { level } = this.group(0).summary;
+        return this.history.isOn || level >= FEATURES.firstVote ? level : 0;
+      },
       membersByGroup: () => this.#groups.map(({ summary }) => summary.members),
       hasCommitLag: () => this.#groups.length >= COMMIT_LAG_GROUPS_MIN,
       leaderElected: (id, leader) => {

@@ -407,7 +407,7 @@ const COUNTED = {
   paxlock_lock_wait_seconds: "Time that granted requests spent in the queue, in hosted groups",
   paxlock_lock_hold_seconds: "Duration of ended holds, in hosted groups",
   paxlock_redlock_conflicts_total:
-    "Times that a name was locked through both the Redlock ports and the main port, in hosted groups; such a lock can have two holders",
+    "Times that a name was locked through both the Redlock ports and the main port in hosted groups, which is possible only below feature level 17",
 } as const;
 type CountedName = keyof typeof COUNTED;
 

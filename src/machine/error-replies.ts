@@ -322,6 +322,11 @@ export const VOTE_FENCED = errorReply(
   "TRYAGAIN the key is held at the Redlock ports of other nodes, which may include a removed node; it was not set",
 );
 
+/** Rejects a key whose name is held through another port, see `port-exclusion.ts`. */
+export const HELD_ELSEWHERE = limitReply(
+  "TRYAGAIN the key is held or awaited through another port; the main port and the Redlock ports share their lock names; it was not set",
+);
+
 /**
  * Tells a node to repeat its queued `SET NX`, because the lock is now reserved for it. Clients never see this reply,
  * see `locks/polling/places.ts`.

@@ -350,6 +350,9 @@ export class Machine {
     if (levelBefore < FEATURES.lockView && this.level >= FEATURES.lockView) {
       this.#keyspace.collections.adoptAll();
     }
+    if (levelBefore < FEATURES.firstVote && this.level >= FEATURES.firstVote) {
+      this.#keyspace.votes.adoptAll();
+    }
     this.#keyspace.restoreState.expire();
     this.#keyspace.receipts.expire(entry);
     expireDue(this.#keyspace, this.#expiredPerEntryMax);

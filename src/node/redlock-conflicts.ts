@@ -15,7 +15,7 @@ export function logRedlockConflicts(
     log.warn(
       { key: Buffer.from(key, "latin1").toString() },
       "a lock may have two holders, because it was taken through both the Redlock ports and the main port, " +
-        "which do not exclude each other; connect all clients of this lock to the same kind of port",
+        "which exclude each other only from feature level 17; finish the upgrade, or connect all clients of this lock to the same kind of port",
     );
   });
 }

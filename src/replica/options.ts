@@ -71,8 +71,8 @@ export interface ReplicaHooks {
   stampMs(): number;
   /** Returns the feature level of group 0 if placement is on, and 0 otherwise. All nodes support that level. */
   placedLevel(): number;
-  /** Returns the feature level of group 0 if history is on, and 0 otherwise. All members of group 0 support that level. */
-  historyLevel(): number;
+  /** Returns the feature level of group 0 if the other groups need it too, or 0. All members of group 0 support it. */
+  inheritedLevel(): number;
   /** Returns the members of each group. A list is empty until a joining node has learned it. */
   membersByGroup(): readonly (readonly Member[])[];
   /** True if the cluster has so many groups that followers apply entries in batches: see `commit-lag.ts`. */

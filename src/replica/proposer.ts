@@ -125,12 +125,12 @@ export class Proposer {
     // With placement, a node leaves group 0 last.
     if (level > machine.level && this.#group.id === 0 && floor === 0)
       level = Math.max(machine.level, Math.min(level, this.#levelOfAllGroups()));
-    // A group that is added while a node is down must still record the locks that move into it [H1].
+    // A group that is added while a node is down must still record [H1] and protect [V7] the locks that move into it.
     if (
-      machine.level < FEATURES.history &&
+      machine.level < FEATURES.firstVote &&
       members.every(({ id }) => this.#context.members.some((node) => node.id === id))
     ) {
-      level = Math.max(level, this.#hooks.historyLevel());
+      level = Math.max(level, this.#hooks.inheritedLevel());
     }
     if (machine.level <= LEAST_FEATURE_LEVEL && level < BOOTSTRAP_LEVEL && this.#hasWaited()) {
       level = Math.max(level, bootstrapLevel(this.#context, machine.featureLevel));

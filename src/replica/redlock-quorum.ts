@@ -1,4 +1,4 @@
-/** Decides when a leader logs the number of Redlock votes that make a lock; see `machine/keyspace/vote-tally.ts`. */
+/** Decides when a leader logs the number of Redlock votes that make a lock; see `machine/legacy/quorum-locks.ts`. */
 import { FEATURES } from "../machine/feature-level.ts";
 import type { Machine } from "../machine/machine.ts";
 import { isRedlockDatabase } from "../machine/namespace.ts";
@@ -15,7 +15,8 @@ export function quorumToLog(
   leader: { readonly level: number; readonly members: number; readonly redlockQuorum: number },
 ): number {
   // A leader that has not heard from every member since it started stamps a lower feature level than the one in force.
-  if (Math.max(level, leader.level) < FEATURES.redlockLocks) return 0;
+  const levelInForce = Math.max(level, leader.level);
+  if (levelInForce < FEATURES.redlockLocks || levelInForce >= FEATURES.firstVote) return 0;
   if (!inspect.hasVotes && !operations.some((each) => isRedlockDatabase(databaseOf(each))))
     return 0;
   // The vote limit ignores the extra node during a replacement, as the clients' lists do [V2].

@@ -68,14 +68,14 @@ suite(
           const servers = places("redlock").map((place) => new Redis({ ...place, tls }));
           const [one, other] = [new Redlock(servers), new Redlock(servers, { retryCount: 0 })];
           for (const redlock of [one, other]) redlock.on("error", () => undefined);
-          const held = await one.acquire(["job"], 60_000);
-          const refused = await other.acquire(["job"], 60_000).then(
+          const held = await one.acquire(["other job"], 60_000);
+          const refused = await other.acquire(["other job"], 60_000).then(
             () => false,
             () => true,
           );
           assert.ok(refused, "two hold the lock");
           await held.release();
-          await (await other.acquire(["job"], 60_000)).release();
+          await (await other.acquire(["other job"], 60_000)).release();
           for (const each of [inCluster, bySentinel, ...servers]) each.disconnect();
         });
       });

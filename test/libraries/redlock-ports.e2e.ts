@@ -9,17 +9,17 @@ import { freePort } from "../support/ports.ts";
 import { suite } from "../support/suite.ts";
 import { until } from "./support.ts";
 
-/** With placement, some of these nodes have no replica of the lock's group. */
+/** With placement, some of these nodes have no replica of the lock's group. The quorum no longer matters. */
 const CLUSTER = {
   nodes: 4,
   doors: ["redlock", "http"],
-  args: ["--redlock-quorum", "2", "--replicas", "3", "--groups", "2"],
+  args: ["--redlock-quorum", "4", "--replicas", "3", "--groups", "2"],
 } as const;
 
 suite(
   "libraries/redlock-ports",
   (test) => {
-    test("every node shows one lock, and reports its use through the main port", () =>
+    test("every node shows one lock, which excludes the main port", () =>
       withPaxlockCluster(CLUSTER, async (cluster) => {
         const { ids } = cluster;
         const connections: Redis[] = [];
@@ -36,9 +36,12 @@ suite(
           const main = onMainPort(1);
           const events = await Promise.all(ids.map(onMainPort).map(lockEvents));
           const redlock = new Redlock([1, 2, 3].map(onRedlockPort), { retryCount: 0 });
-          // Two of three listed ports are not a majority of the four nodes.
-          await onRedlockPort(1).set("job", "rival", "PX", 60_000);
           const lock = await redlock.acquire(["job"], 60_000);
+          // The third vote would take the lock again if it arrived after the break.
+          for (const id of [1, 2, 3]) {
+            const redis = onRedlockPort(id);
+            await until("the vote arrives", async () => (await redis.get("job")) !== null);
+          }
 
           const tokens = await Promise.all(
             observers.map((redis) => redis.call("LOCK.TOKEN", "job", "OWNER", lock.value)),
@@ -59,18 +62,17 @@ suite(
           const watches = observers.map((redis) => watchUntilBroken(redis, version));
           assert.is(await main.call("LOCK.BREAK", "job"), 1);
           await Promise.all(watches);
-          await redlock.acquire(["job"], 60_000);
+          const next = await redlock.acquire(["job"], 60_000);
           await until("the events arrive", () => events.every(({ length }) => length >= 3));
           for (const kinds of events) assert.equal(kinds, ["acquired", "broken", "acquired"]);
 
-          assert.is(await main.set("job", "other", "NX"), "OK");
-          const warned = (): number[] =>
-            ids.filter((id) => /two holders.*Redlock ports/.test(cluster.node(id).stdout));
-          await until("the warning is logged", () => warned().length > 0);
-          assert.match(
-            await http(warned()[0] ?? 0, "/metrics"),
-            /^paxlock_redlock_conflicts_total 1$/m,
-          );
+          assert.is(await main.set("job", "other", "NX"), null);
+          const waiter = onMainPort(4).call("LOCK.ACQUIRE", "job", "other", 60_000, "WAIT", 60_000);
+          await until("the request is queued", () => events[0]?.includes("queued") === true);
+          await next.release();
+          assert.ok(Array.isArray(await waiter));
+          assert.is(await onRedlockPort(4).set("job", "third", "PX", 60_000, "NX"), null);
+          assert.match(await http(1, "/metrics"), /^paxlock_redlock_conflicts_total 0$/m);
         } finally {
           for (const connection of connections) connection.disconnect();
         }

@@ -2,7 +2,7 @@
 import * as assert from "uvu/assert";
 import { Prng } from "../../src/base/prng.ts";
 import { isError, OK } from "../../src/base/reply.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
+import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { redlockDatabase } from "../../src/server/server.ts";
 import { suite } from "../support/suite.ts";
@@ -57,7 +57,9 @@ class Cluster extends Group {
 }
 
 function cluster(style: Style, members = [1, 2, 3], options = {}): Cluster {
-  return Object.assign(new Cluster(0, options), { style, members });
+  // From the feature `firstVote` on, strings need no fence.
+  const level = style === "hash" ? FEATURE_LEVEL : FEATURES.firstVote - 1;
+  return Object.assign(new Cluster(0, { level, ...options }), { style, members });
 }
 
 /**

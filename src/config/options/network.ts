@@ -62,7 +62,7 @@ export const NETWORK_OPTIONS = [
       "TCP port for Redlock clients. Each node imitates an independent Redis server, so give clients every node's address.",
     zero: "disabled",
     danger:
-      "There are only 16 Redlock databases, so nodes whose IDs differ by a multiple of 16 share one. Redlock keys are separate from the main port's.",
+      "There are only 16 Redlock databases, so nodes whose IDs differ by a multiple of 16 share one.",
   },
   {
     name: "redlock-quorum",
@@ -73,7 +73,7 @@ export const NETWORK_OPTIONS = [
     min: 0,
     max: REDLOCK_DATABASES,
     meaning:
-      "Number of Redlock ports that must grant a lock before Paxlock shows it and gives it a fencing token. Use a majority of the nodes that clients list. It does not affect which client gets a lock.",
+      "Only used below feature level 17: the number of Redlock ports that must grant a lock before it gets a fencing token. From that level on, the first vote takes the lock.",
     zero: "a majority of the nodes",
     danger: "Use the same value on all nodes.",
   },

@@ -1,5 +1,6 @@
 /** Key expiry: deadline arithmetic, and the apply functions of EXPIRE, PERSIST, TTL and their variants. */
 import type { Millis, WallMillis } from "../../base/ids.ts";
+import { REDLOCK_LOCKS_DATABASE } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
 import type {
   ExpireMode,
@@ -10,6 +11,7 @@ import type {
 import { WRONG_TYPE } from "../error-replies.ts";
 import { hasSharedHolders, lastDeadline, lockOf } from "../locks/lock-facts.ts";
 import type { Keyspace } from "./keyspace.ts";
+import { voteRefusal } from "./port-exclusion.ts";
 
 /**
  * Converts a relative or absolute expiry to a deadline in group time, which may be in the past. The sum
@@ -63,6 +65,8 @@ export function expire(keyspace: Keyspace, operation: ExpireOperation): Reply {
   if (isPast(keyspace, deadlineMs)) {
     keyspace.remove(item);
   } else {
+    const voteError = item.content === null ? voteRefusal(keyspace, item, item, item.value) : null;
+    if (voteError !== null) return voteError;
     keyspace.update(item, item.value, deadlineMs);
     keyspace.notifyKeyEvent("g", "expire", item);
   }
@@ -110,13 +114,26 @@ const NO_DEADLINE = -1;
 /** TTL, PTTL, EXPIRETIME and PEXPIRETIME. As in Redis, seconds are rounded to the nearest integer. */
 export function timeToLive(keyspace: Keyspace, operation: TimeToLiveOperation): Reply {
   const item = keyspace.lookupForRead(operation.db, operation.key);
-  if (item === null) return MISSING;
+  if (item === null) return hiddenLeaseOf(keyspace, operation) ?? MISSING;
   keyspace.work.meter(2 * (lockOf(item)?.sharedHolders?.size ?? 0));
   const deadlineMs = lastDeadline(item);
   if (deadlineMs === 0) return NO_DEADLINE;
   const leftMs = remainingMs(keyspace, deadlineMs);
   const resultMs = operation.absolute ? keyspace.wallMs + leftMs : leftMs;
   return operation.unit === "ms" ? resultMs : Math.floor((resultMs + 500) / 1000);
+}
+
+/**
+ * A script in database 0 sees a name that Redlock votes hold as existing, so it gets that lock's lease too. Redisson
+ * would otherwise wait for a message that never comes.
+ */
+function hiddenLeaseOf(keyspace: Keyspace, operation: TimeToLiveOperation): number | null {
+  const { db, key, unit, absolute } = operation;
+  if (db !== 0 || absolute || !keyspace.inScript || !keyspace.isHeldElsewhere(db, key)) return null;
+  const lock = keyspace.database(REDLOCK_LOCKS_DATABASE).get(key);
+  if (lock === undefined) return null;
+  const leftMs = remainingMs(keyspace, lock.deadlineMs);
+  return unit === "ms" ? leftMs : Math.ceil(leftMs / 1000);
 }
 
 /** Returns the time until a deadline. It is 0 for a key that has expired but that no log entry has removed yet. */

@@ -1,10 +1,10 @@
 /** The apply functions of DEL, EXISTS, TYPE, TOUCH, RENAME, COPY and OBJECT, which work on keys of any type. */
-import type { Reply } from "../../base/reply.ts";
+import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { contentSteps } from "./command-steps.ts";
 import { OK, status } from "../../base/reply.ts";
 import { Digest } from "../digest.ts";
 import { NO_SUCH_KEY, SAME_OBJECT, WRONG_TYPE } from "../error-replies.ts";
-import { inOrder, hasSharedHolders, isNonString, lockOf } from "../locks/lock-facts.ts";
+import { inOrder, hasSharedHolders, isLock, isNonString, lockOf } from "../locks/lock-facts.ts";
 import type {
   CopyOperation,
   KeyOperation,
@@ -17,6 +17,7 @@ import type { Item } from "./item.ts";
 import { isDue, NO_TOKEN_EPOCH, sizeOf } from "./item.ts";
 import type { Keyspace } from "./keyspace.ts";
 import { scanError } from "./list.ts";
+import { hidesRefusedVote, voteRefusal } from "./port-exclusion.ts";
 import { holds, isTaken } from "./string-operations.ts";
 import { FEATURES } from "../feature-level.ts";
 
@@ -78,7 +79,11 @@ export function countPresent(keyspace: Keyspace, operation: KeysOperation): Repl
  */
 export function exists(keyspace: Keyspace, db: number, key: string): boolean {
   if (keyspace.lookupForRead(db, key) !== null) return true;
-  return keyspace.inScript && keyspace.locks.isReserved(db, key, keyspace.scriptArguments[0]);
+  if (!keyspace.inScript) return false;
+  return (
+    keyspace.locks.isReserved(db, key, keyspace.scriptArguments[0]) ||
+    hidesRefusedVote(keyspace, { db, key })
+  );
 }
 
 /** Returns a version for WATCH that changes with every write to the key. It is empty for a missing key. */
@@ -130,6 +135,7 @@ export function rename(keyspace: Keyspace, operation: RenameOperation): Reply {
   const target = keyspace.lookup(db, newKey);
   const refusal =
     keyspace.leaseLimit.checkSource(item) ??
+    copiedVoteRefusal(keyspace, item, { db, key: newKey }, target) ??
     (target === null ? keyspace.limits.checkRename(item, newKey) : null);
   if (refusal !== null) return refusal;
   keyspace.displace(item);
@@ -150,6 +156,7 @@ export function copy(keyspace: Keyspace, operation: CopyOperation): Reply {
   const { value, deadlineMs, content, tokenEpoch } = item;
   const refusal =
     keyspace.leaseLimit.checkSource(item) ??
+    copiedVoteRefusal(keyspace, item, { db: newDb, key: newKey }, target) ??
     scanError(keyspace, content?.size ?? 0) ??
     keyspace.limits.checkValue(newDb, newKey, target, sizeOf(item));
   if (refusal !== null) return refusal;
@@ -158,6 +165,17 @@ export function copy(keyspace: Keyspace, operation: CopyOperation): Reply {
   writeTarget(keyspace, { db: newDb, key: newKey, target, from });
   keyspace.notifyKeyEvent("g", "copy_to", { db: newDb, key: newKey });
   return 1;
+}
+
+/** RENAME and COPY keep the lease, so on a Redlock port their destination is a vote. */
+function copiedVoteRefusal(
+  keyspace: Keyspace,
+  source: Item,
+  to: Pick<Item, "db" | "key">,
+  target: Item | null,
+): ErrorReply | null {
+  const isLeased = source.deadlineMs !== 0 && source.content === null && isLock(source);
+  return isLeased ? voteRefusal(keyspace, to, target, source.value) : null;
 }
 
 /** Writes the destination key of RENAME or COPY, which always gets a new fencing token. */

@@ -35,6 +35,7 @@ import { FEATURES } from "../feature-level.ts";
 import type { RecordedTenant } from "../history/event-bytes.ts";
 import { Outbox } from "../history/outbox.ts";
 import { Ownership } from "../moves/ownership.ts";
+import { isRedlockDatabase } from "../namespace.ts";
 import { ticketId } from "../locks/tickets/ticket-id.ts";
 import type { CounterFloor } from "../restore/fields.ts";
 import { RestoreState } from "../restore/restore-state.ts";
@@ -44,6 +45,7 @@ import type { Ending, KeyspacePort } from "../locks/keyspace-port.ts";
 import { CollectionLocks } from "../locks/libraries/collection-locks.ts";
 import { isHelperString } from "../locks/libraries/library-keys.ts";
 import { isLock, lockOf } from "../locks/lock-facts.ts";
+import type { Acquisition } from "../locks/lock-operation.ts";
 import { LockTable } from "../locks/lock-table.ts";
 import type { MachineMeta } from "../state.ts";
 import { bytesOf } from "../state-bytes.ts";
@@ -60,6 +62,7 @@ import { Leftovers } from "./leftovers.ts";
 import { List } from "./list.ts";
 import { loadItem } from "./load-item.ts";
 import { PerDatabase } from "./per-database.ts";
+import { isHeldElsewhere } from "./port-exclusion.ts";
 import { TenantQuotas } from "./tenant-quotas.ts";
 import type { UndoRecord } from "./undo-journal.ts";
 import { changeOf } from "./undo-journal.ts";
@@ -103,6 +106,8 @@ export class Keyspace implements KeyspacePort {
    * deletes it.
    */
   sawDue = false;
+  /** False until a Redlock database is first accessed. It is not replicated. */
+  mayHaveVotes = false;
   /** The lock state that is not stored in the keys themselves: shared holders, queues, sessions and options. */
   readonly locks: LockTable;
   /** The holders of hashes and sorted sets. */
@@ -121,7 +126,10 @@ export class Keyspace implements KeyspacePort {
   readonly #rows: RowLedger;
   /** The total size of all databases, kept as a running sum because every write checks it. */
   readonly #total = { bytes: 0 };
-  readonly #databases = new PerDatabase(() => new Database(this.#total));
+  readonly #databases = new PerDatabase((db) => {
+    if (isRedlockDatabase(db) || db === REDLOCK_LOCKS_DATABASE) this.mayHaveVotes = true;
+    return new Database(this.#total);
+  });
   readonly #leftovers = new Leftovers();
   readonly #tokens = { epoch: 0, counter: 0 };
   #reading = false;
@@ -271,6 +279,11 @@ export class Keyspace implements KeyspacePort {
     return lock === null || !this.locks.hasFallbackHold(lock);
   }
 
+  /** True if another port holds this name, so that it must not be granted in this database [V7]. */
+  isHeldElsewhere(db: number, key: string, claim?: Pick<Acquisition, "owner" | "mode">): boolean {
+    return this.mayHaveVotes && isHeldElsewhere(this, { db, key }, claim);
+  }
+
   /** Counts a database's queued lock requests and blocked pops. */
   waitersIn(db: number): number {
     return this.locks.waiters.countIn(db) + this.locks.elements.waiters.countIn(db);
@@ -322,7 +335,7 @@ export class Keyspace implements KeyspacePort {
       this.#markAsData(item);
       return;
     }
-    // A key on a Redlock port may complete a quorum, so reserve memory for the resulting lock.
+    // A key on a Redlock port may form a lock, so reserve memory for it.
     const reserved = this.votes.counts(item.db) ? bytesOf(item.key.length, item.value.length) : 0;
     this.database(item.db).setClient(item, this.limits.clientToStore(item.db, client, reserved));
     this.locks.notifier.notifyOfItem("acquired", item, null);

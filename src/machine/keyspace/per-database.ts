@@ -3,11 +3,11 @@ import { assert } from "../../base/assert.ts";
 import { STATE_DATABASES } from "../../base/limits.ts";
 
 export class PerDatabase<T> {
-  readonly #make: () => T;
+  readonly #make: (db: number) => T;
   readonly #byNumber = new Array<T | null>(STATE_DATABASES).fill(null);
   #inUse: readonly T[] = [];
 
-  constructor(make: () => T) {
+  constructor(make: (db: number) => T) {
     this.#make = make;
   }
 
@@ -36,7 +36,7 @@ export class PerDatabase<T> {
   }
 
   #add(db: number): T {
-    const made = this.#make();
+    const made = this.#make(db);
     this.replace(db, made);
     return made;
   }

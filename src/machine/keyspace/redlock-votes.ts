@@ -1,10 +1,10 @@
 /**
- * Keeps Redlock votes exclusive across membership changes.
+ * Keeps the hashes and sorted sets of Redlock clients exclusive across membership changes. Below the feature
+ * `firstVote`, it covers strings too.
  *
- * The Redlock port of each node shows its own database, and a client holds a lock once a majority of those databases
- * has its key. A *vote* is such a key with a lease. Two majorities overlap only while the set of databases is fixed: a
- * new node has an empty database, and the database of a removed node is no longer asked. So after a membership change a
- * Redlock database rejects a new key in three cases:
+ * Here, a *vote* is a key of such a type with a lease on a Redlock port. Two majorities overlap only while the set of
+ * databases is fixed: a new node has an empty database, and the database of a removed node is no longer asked. So after
+ * a membership change a Redlock database rejects a new key in three cases:
  *
  * [V1] Votes for the key that are older than the change may still be a majority of an earlier membership. That takes two
  *      votes, or one that was cast in a single-node cluster. Their holder can still extend and release them.
@@ -127,12 +127,13 @@ export function votesMaxOf(keyspace: VoteStore): number {
   return readFence(keyspace).votesMax;
 }
 
-/** Returns the keys of this name that have a lease in a Redlock database, including overdue ones. */
+/** Returns the votes for a key, including overdue ones. */
 function leasedItems(keyspace: VoteStore, key: string): Item[] {
   const votes: Item[] = [];
   for (let db = DATABASES; isRedlockDatabase(db); db += 1) {
     const item = keyspace.hasKeysIn(db) ? keyspace.database(db).get(key) : undefined;
-    if (item !== undefined && item.deadlineMs !== 0) votes.push(item);
+    if (item === undefined || item.deadlineMs === 0) continue;
+    if (item.content !== null || keyspace.level < FEATURES.firstVote) votes.push(item);
   }
   return votes;
 }

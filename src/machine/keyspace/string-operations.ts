@@ -3,6 +3,7 @@ import { NameSet } from "../../base/name-map.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { OK } from "../../base/reply.ts";
 import {
+  HELD_ELSEWHERE,
   INCREMENT_OVERFLOW,
   KEPT_FOR_OTHERS,
   NOT_AN_INTEGER,
@@ -12,7 +13,7 @@ import {
 import { FEATURES } from "../feature-level.ts";
 import { isUnlockLatch } from "../locks/libraries/library-keys.ts";
 import { isNonString, lastDeadline, lockOf } from "../locks/lock-facts.ts";
-import { isTenantDatabase } from "../namespace.ts";
+import { isRedlockDatabase, isTenantDatabase } from "../namespace.ts";
 import type {
   KeyOperation,
   KeysOperation,
@@ -25,6 +26,7 @@ import { add, parseInteger } from "./integers.ts";
 import type { Item } from "./item.ts";
 import type { Keyspace } from "./keyspace.ts";
 import { growthOf } from "./write-limits.ts";
+import { voteRefusal } from "./port-exclusion.ts";
 import { isVoteFenced } from "./redlock-votes.ts";
 
 export function set(keyspace: Keyspace, operation: SetOperation): Reply {
@@ -34,11 +36,16 @@ export function set(keyspace: Keyspace, operation: SetOperation): Reply {
   const readsValue = answer === "old" || operation.when === "ifeq" || operation.when === "ifne";
   if (readsValue && isNonString(item)) return WRONG_TYPE;
   const isFenced = item === null && isVoteFenced(keyspace, db, key, value);
-  // NX also fails for a free key that has queued waiters, a lock delay [L2] or conflicting Redlock votes.
+  const mayVote = isRedlockDatabase(db) && keyspace.level >= FEATURES.firstVote;
+  const voteError =
+    mayVote && isVoteRequest(operation, item)
+      ? voteRefusal(keyspace, operation, item, value)
+      : null;
+  // NX also fails for a free key that has queued waiters or a lock delay [L2], or that another port holds [V7].
   const isReserved =
     item === null &&
     operation.when === "nx" &&
-    (isFenced || keyspace.locks.isReserved(db, key, value));
+    (isFenced || voteError === HELD_ELSEWHERE || keyspace.locks.isReserved(db, key, value));
   if (isReserved || !holds(operation.when, old, operation.compare)) {
     if (operation.when === "nx") keyspace.locks.notifier.rejectedSet(operation, null);
     if (isReserved && answer === "old") return KEPT_FOR_OTHERS;
@@ -46,6 +53,7 @@ export function set(keyspace: Keyspace, operation: SetOperation): Reply {
   }
   if (isFenced) return VOTE_FENCED;
   const refusal =
+    voteError ??
     keyspace.limits.checkString(db, key, item, checkedLength(keyspace, item, value)) ??
     leaseRefusal(keyspace, operation, item);
   if (refusal !== null) {
@@ -53,7 +61,15 @@ export function set(keyspace: Keyspace, operation: SetOperation): Reply {
     return refusal;
   }
   write(keyspace, operation, item);
+  // Take the lock now, before a later command of the script can use its memory.
+  if (mayVote) keyspace.votes.settle();
   return answer === "old" ? old : answer === "integer" ? 1 : OK;
+}
+
+/** True if a SET gives its key a lease, or is a SETNX, which an EXPIRE may follow. */
+function isVoteRequest({ when, expireMode }: SetOperation, item: Item | null): boolean {
+  if (when === "nx") return item === null;
+  return expireMode === "keep" ? item !== null && item.deadlineMs !== 0 : expireMode !== "none";
 }
 
 /** Returns the length that the limits must allow for a new value. A rewrite counts as no growth. */
@@ -209,6 +225,8 @@ export function getExpire(keyspace: Keyspace, operation: OperationOf<"getex">): 
   const hasExpiry = expireMode === "after" || expireMode === "at";
   if (hasExpiry && isPast(keyspace, deadlineMs)) keyspace.remove(item);
   else {
+    const voteError = hasExpiry ? voteRefusal(keyspace, item, item, item.value) : null;
+    if (voteError !== null) return voteError;
     const isChanged = deadlineMs !== item.deadlineMs;
     if (isChanged) keyspace.update(item, item.value, deadlineMs);
     if (hasExpiry) keyspace.notifyKeyEvent("g", "expire", item);

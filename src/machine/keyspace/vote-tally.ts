@@ -1,35 +1,59 @@
 /**
- * Turns the votes on the Redlock ports (see `redlock-votes.ts`) into locks.
+ * Turns the votes on the Redlock ports (see `votes.ts`) into locks.
  *
- * When a quorum of votes agrees on a value, the tally creates a string key with that value in
- * `REDLOCK_LOCKS_DATABASE`. That key is an ordinary lock, so it has a token and events, and is stored, moved and rolled
- * back like any other. Only the tally writes it. The votes themselves are not locks.
+ * The first vote creates a string key with its value in `REDLOCK_LOCKS_DATABASE`. That key is an ordinary lock, so it
+ * has a token and events, and is stored, moved and rolled back like any other. Only the tally writes it. The votes
+ * themselves are not locks, and `port-exclusion.ts` decides who may cast one.
  *
- * [V4] A lock gets its token when the quorum forms, and keeps it until the quorum is lost. Tokens therefore increase
- *      from holder to holder, in whatever order their votes were cast. A value that regains the quorum gets a new token.
- * [V5] A lock's lease ends when too few of its votes are left, so no write is needed to expire it.
+ * [V4] A lock gets its token with its first vote, and keeps it until it ends. Tokens therefore increase from holder to
+ *      holder. A value that takes the lock again gets a new token.
+ * [V5] A lock ends when its last vote expires, or when a release leaves less than half of the most votes that it has
+ *      had. A client relies on a majority of its list, which is more than that half, whatever the list's length.
+ *
+ * The votes that outlast their lock stay, so that their client can release them. They exclude nobody.
  */
 import { DATABASES, REDLOCK_LOCKS_DATABASE, REDLOCK_RECOUNT_MAX } from "../../base/limits.ts";
 import { NameMap, NameSet } from "../../base/name-map.ts";
 import type { EventRecorder } from "../event-recorder.ts";
-import type { Ending } from "../locks/keyspace-port.ts";
+import { FEATURES } from "../feature-level.ts";
 import { countQuorum } from "../legacy/quorum-locks.ts";
-import { isLock } from "../locks/lock-facts.ts";
+import type { Ending } from "../locks/keyspace-port.ts";
+import { anonymousTerms, isLock, lockOf } from "../locks/lock-facts.ts";
 import { isRedlockDatabase } from "../namespace.ts";
+import { bytesOf } from "../state-bytes.ts";
 import type { Item } from "./item.ts";
 import { isDue } from "./item.ts";
+import type { PortState } from "./port-exclusion.ts";
+import { isHeldElsewhere, wakeAllPorts, wakePorts } from "./port-exclusion.ts";
 import type { TallyHost } from "./votes.ts";
-import { votesOf } from "./votes.ts";
+import {
+  completesRenewal,
+  liveVotesOf,
+  mostAgreeing,
+  moveDeadline,
+  nthLatest,
+  votesOf,
+} from "./votes.ts";
 
-type Host = TallyHost & { readonly events: EventRecorder };
+type Host = TallyHost & PortState & { readonly events: EventRecorder };
 
 /** The effect of the running operation on the votes for one key. */
 interface Change {
-  /** The number of votes that the holder had before. */
+  /** Below the feature `firstVote`: the number of votes that the holder had before. */
   readonly heldVotes: number;
-  /** The event to report if the holder has lost the quorum. */
+  /** The event to report if the lock ends. */
   ending: Ending;
+  /** The databases in which the key has changed. */
+  readonly databases: number[];
+  isRenewal: boolean;
+  /** True if a vote was deleted or overwritten before it expired. */
+  isRelease: boolean;
+  /** True if the votes were cast below the feature `firstVote`, so that nothing has checked them. */
+  isAdoption: boolean;
 }
+
+/** With fewer votes, a lock has no vote left once most are released, so their number need not be stored. */
+const STORED_VOTES_MIN = 3;
 
 export class VoteTally {
   readonly #keyspace: Host;
@@ -42,9 +66,13 @@ export class VoteTally {
     this.#keyspace = keyspace;
   }
 
-  /** The number of votes that make a lock. It is 0, and nothing is counted, until a leader has logged it. */
+  /** The number of votes that make a lock. Below the feature `firstVote`, it is 0 until a leader has logged it. */
   get quorum(): number {
-    return Number(this.#keyspace.documents.get("redlock-quorum"));
+    return this.#takesFirstVote ? 1 : Number(this.#keyspace.documents.get("redlock-quorum"));
+  }
+
+  get #takesFirstVote(): boolean {
+    return this.#keyspace.level >= FEATURES.firstVote;
   }
 
   get isSettled(): boolean {
@@ -59,7 +87,7 @@ export class VoteTally {
     return false;
   }
 
-  /** True if keys in this database count as votes towards a Redlock quorum, instead of being locks themselves. */
+  /** True if keys in this database count as votes, instead of being locks themselves. */
   counts(db: number): boolean {
     return isRedlockDatabase(db) && this.quorum > 0;
   }
@@ -68,52 +96,90 @@ export class VoteTally {
   setQuorum(quorum: number): void {
     const keyspace = this.#keyspace;
     const before = this.quorum;
-    if (quorum === before) return;
+    if (quorum === before || this.#takesFirstVote) return;
     keyspace.documents.set("redlock-quorum", String(quorum));
     if (before !== 0 && quorum > before) return;
     for (let db = DATABASES; isRedlockDatabase(db); db += 1) {
       if (!keyspace.hasKeysIn(db)) continue;
       let left = REDLOCK_RECOUNT_MAX;
       keyspace.database(db).rows.visitAfter(0, (item) => {
-        this.changing(item);
+        this.#changeOf(item);
         left -= 1;
         return left > 0 && this.#changed.size < REDLOCK_RECOUNT_MAX;
       });
     }
   }
 
-  /** Call this before a key is changed or deleted. `ending` says how its present value ends, if it does. */
-  changing({ db, key }: Pick<Item, "db" | "key">, ending?: Ending): void {
-    if (!this.counts(db)) return;
-    const known = this.#changed.get(key);
-    if (known !== undefined) {
-      known.ending = ending ?? known.ending;
-      return;
+  /**
+   * Counts all votes when the group reaches the feature `firstVote`. A client with a short list may hold a lock with
+   * less than the former quorum, so none may be skipped.
+   */
+  adoptAll(): void {
+    const keyspace = this.#keyspace;
+    for (let db = DATABASES; isRedlockDatabase(db); db += 1) {
+      if (!keyspace.hasKeysIn(db)) continue;
+      keyspace.database(db).rows.visitAfter(0, (item) => {
+        if (item.deadlineMs !== 0) this.#changeOf(item).isAdoption = true;
+        return true;
+      });
     }
-    const owner = this.#keyspace.database(REDLOCK_LOCKS_DATABASE).get(key)?.value;
-    const heldVotes = owner === undefined ? 0 : votesOf(this.#keyspace, key, owner).length;
-    this.#changed.set(key, { heldVotes, ending: ending ?? "released" });
+  }
+
+  /** Call this before any key is changed or deleted. `ending` says how its present value ends, if it does. */
+  changing(item: Pick<Item, "db" | "key">, ending?: Ending): void {
+    if (ending !== undefined) wakePorts(this.#keyspace, item);
+    if (!this.counts(item.db)) return;
+    const change = this.#changeOf(item);
+    change.ending = ending ?? change.ending;
+    if (ending === undefined) change.isRenewal = true;
+    else if (ending !== "expired") change.isRelease = true;
+  }
+
+  #changeOf({ db, key }: Pick<Item, "db" | "key">): Change {
+    const keyspace = this.#keyspace;
+    let change = this.#changed.get(key);
+    if (change === undefined) {
+      const lock = keyspace.database(REDLOCK_LOCKS_DATABASE).get(key);
+      const isCounted = lock !== undefined && !this.#takesFirstVote;
+      change = {
+        heldVotes: isCounted ? votesOf(keyspace, key, lock.value).length : 0,
+        ending: "released",
+        databases: [],
+        isRenewal: false,
+        isRelease: false,
+        isAdoption: false,
+      };
+      this.#changed.set(key, change);
+    }
+    if (!change.databases.includes(db)) change.databases.push(db);
+    return change;
   }
 
   /**
-   * Call this for each key of a slot move, after all have been added. A source of a lower feature level sends votes
-   * without their lock. A lock that has arrived is not counted again, because a higher quorum would shorten it [M4].
+   * Call this for each key of a slot move, after all have been added. `quorum` is that of the source. Unless it is 1,
+   * votes may have arrived without their lock.
    */
-  arrived(item: Pick<Item, "db" | "key">): void {
+  arrived(item: Pick<Item, "db" | "key">, quorum: number): void {
     if (!this.counts(item.db)) return;
-    if (this.#keyspace.database(REDLOCK_LOCKS_DATABASE).get(item.key) === undefined)
-      this.changing(item);
+    if (this.#takesFirstVote) {
+      if (quorum !== 1) this.#changeOf(item).isAdoption = true;
+    } else if (this.#keyspace.database(REDLOCK_LOCKS_DATABASE).get(item.key) === undefined) {
+      // A lock that has arrived is not counted again, because a higher quorum would shorten it [M4].
+      this.#changeOf(item);
+    }
   }
 
   /** Call this before a key is added to its database. */
   creating(item: Item): void {
     const { db, key } = item;
-    if (db !== 0 && db !== REDLOCK_LOCKS_DATABASE) this.changing(item);
+    if (this.counts(db)) this.#changeOf(item);
+    else if (db !== 0 && db !== REDLOCK_LOCKS_DATABASE) return;
     else if (this.#isInUse(db === 0 ? REDLOCK_LOCKS_DATABASE : 0, key)) this.#created.add(key);
   }
 
   /** Call this before a database is flushed. */
   flushing(db: number): void {
+    wakeAllPorts(this.#keyspace, db);
     if (!this.counts(db)) return;
     this.#keyspace.database(REDLOCK_LOCKS_DATABASE).rows.visitAfter(0, ({ key }) => {
       this.changing({ db, key }, "released");
@@ -135,27 +201,86 @@ export class VoteTally {
   /** Brings the locks up to date with their votes. */
   settle(): void {
     if (this.isSettled) return;
-    for (const [key, change] of this.#changed)
-      countQuorum(this.#keyspace, key, this.quorum, change);
+    for (const [key, change] of this.#changed) {
+      if (this.#takesFirstVote) this.#count(key, change);
+      else countQuorum(this.#keyspace, key, this.quorum, change);
+    }
     for (const key of this.#created) this.#reportConflict(key);
     this.undone();
   }
 
-  /**
-   * Reports a name that is locked through both the main port and the Redlock ports. They do not exclude each other, so
-   * the lock can have two holders.
-   */
+  #count(key: string, change: Change): void {
+    const keyspace = this.#keyspace;
+    const votes = liveVotesOf(keyspace, key);
+    const lock = keyspace.lookup(REDLOCK_LOCKS_DATABASE, key);
+    if (lock !== null) {
+      const own = votes.filter(({ value }) => value === lock.value);
+      const isReleased = change.isRelease && 2 * own.length < mostVotesOf(lock); // [V5]
+      if (own.length > 0 && !isReleased) return this.#update(lock, own, change);
+      keyspace.displace(lock, change.ending);
+    }
+    const [first] = mostAgreeing(votes.filter(({ db }) => change.databases.includes(db)));
+    if (first === undefined) return;
+    const { value: owner, client } = first;
+    // A vote that has outlasted its lock may be extended while another client holds the name.
+    if (!change.isAdoption && isHeldElsewhere(keyspace, first, { owner, mode: "exclusive" }))
+      return;
+    // A new vote has been checked for this space. For others, the next write tries again [K5].
+    const error =
+      keyspace.limits.checkKeyCount(REDLOCK_LOCKS_DATABASE, key) ??
+      keyspace.limits.checkReserve(bytesOf(key.length, owner.length));
+    if (error !== null) return;
+    const own = votes.filter(({ value }) => value === owner);
+    keyspace.create(REDLOCK_LOCKS_DATABASE, key, owner, nthLatest(own, "deadlineMs", 1), client);
+    const created = keyspace.lookup(REDLOCK_LOCKS_DATABASE, key);
+    if (created !== null) this.#storeVotes(created, own.length);
+  }
+
+  #update(lock: Item, own: readonly Item[], { isRenewal }: Change): void {
+    const keyspace = this.#keyspace;
+    const deadlineMs = nthLatest(own, "deadlineMs", 1);
+    if (isRenewal && completesRenewal(keyspace, lock, own, Math.floor(own.length / 2) + 1))
+      keyspace.update(lock, lock.value, deadlineMs);
+    else if (deadlineMs !== lock.deadlineMs) moveDeadline(keyspace, lock, deadlineMs);
+    this.#storeVotes(lock, own.length);
+  }
+
+  /** Raises {@link mostVotesOf}. If memory is full, the lock lasts until its last vote ends. */
+  #storeVotes(lock: Item, count: number): void {
+    if (count < STORED_VOTES_MIN || count <= mostVotesOf(lock)) return;
+    const { locks, limits } = this.#keyspace;
+    let holder = lockOf(lock)?.exclusiveHolder ?? null;
+    if (holder === null) {
+      const terms = anonymousTerms(lock.value);
+      if (limits.checkGrowth(locks.holders.holderBytes("exclusive", terms)) !== null) return;
+      holder = locks.holders.attach(locks.lockFor(lock.db, lock.key), terms);
+    }
+    locks.holders.change(holder);
+    holder.holds = count;
+  }
+
+  /** Reports a name that is locked through both the main port and the Redlock ports below the feature `firstVote`. */
   #reportConflict(key: string): void {
     if (this.#isInUse(0, key) && this.#isInUse(REDLOCK_LOCKS_DATABASE, key)) {
       this.#keyspace.events.redlockConflict(key);
     }
   }
 
-  /** True if the lock is held or was recently broken. A Redis client is not notified of a break, and may carry on. */
+  /**
+   * True if the lock is held. While the ports do not exclude each other, a recent break counts too: a Redis client is
+   * not notified of it, and may carry on.
+   */
   #isInUse(db: number, key: string): boolean {
     const keyspace = this.#keyspace;
     const item = keyspace.hasKeysIn(db) ? keyspace.database(db).get(key) : undefined;
     if (item !== undefined) return isLock(item) && !isDue(item, keyspace.nowMs);
-    return (keyspace.locks.findAbsent(db, key)?.lastBreak ?? null) !== null;
+    return (
+      !this.#takesFirstVote && (keyspace.locks.findAbsent(db, key)?.lastBreak ?? null) !== null
+    );
   }
+}
+
+/** The most votes that a lock has had at one time. It is stored as the hold count of the lock's holder. */
+function mostVotesOf(lock: Item): number {
+  return lockOf(lock)?.exclusiveHolder?.holds ?? 1;
 }

@@ -49,6 +49,7 @@ interface LimitedState extends VoteStore {
   readonly locks: { findAbsent(db: number, key: string): Lock | null };
   readonly collections: { settle(): void };
   waitersIn(db: number): number;
+  isHeldElsewhere(db: number, key: string): boolean;
 }
 
 interface Amount {
@@ -120,6 +121,7 @@ export class WriteLimits {
     reserved = 0,
   ): ErrorReply | null {
     const error = this.checkValueNow(db, key, item, bytes, reserved);
+    if (error === errors.HELD_ELSEWHERE) return error;
     if (error === null || !this.#defers(db, reserved + growthOf(key, item, bytes))) return error;
     if (error === errors.SCRIPT_REPLACES_TOO_MUCH) return error;
     return this.checkKeyLengths([key]);
@@ -140,12 +142,13 @@ export class WriteLimits {
       return errors.SCRIPT_REPLACES_TOO_MUCH;
     }
     if (item === null) {
+      if (this.#isNameTaken(db, key)) return errors.HELD_ELSEWHERE;
       if (state.database(db).size >= this.#databaseKeysMax) return errors.TOO_MANY_KEYS;
       if (key.length > KEY_BYTES_MAX) return errors.KEY_TOO_LONG;
       if (isVoteFenced(state, db, key)) return errors.VOTE_FENCED;
     }
     const growth = growthOf(key, item, bytes);
-    // A new Redlock vote may complete a quorum, whose lock is as large as the vote.
+    // A new Redlock vote may form a lock, which is as large as the vote.
     const lockBytes = item === null && state.votes.counts(db) ? growth : 0;
     const error = this.checkGrowth(growth, reserved + lockBytes);
     if (error !== null || !isTenantDatabase(db)) return error;
@@ -153,6 +156,11 @@ export class WriteLimits {
       keys: item === null && this.needsQuota(db, key) ? 1 : 0,
       bytes: growth,
     });
+  }
+
+  /** True if no key of this name may be created, because a Redlock port holds it [V7]. */
+  #isNameTaken(db: number, key: string): boolean {
+    return db === 0 && this.#state.isHeldElsewhere(db, key);
   }
 
   /** Checks that the key exists or that its database has room for one more key. Ignores the memory limit. */
@@ -171,6 +179,7 @@ export class WriteLimits {
     if (key.length > KEY_BYTES_MAX) return errors.KEY_TOO_LONG;
     const growth = key.length - item.key.length;
     const { db } = item;
+    if (this.#isNameTaken(db, key)) return errors.HELD_ELSEWHERE;
     // Options stay with the old name, which therefore still counts.
     const keepsOptions =
       lockOf(item)?.countedOptions === "held" && this.#state.quotas.countsOptions(db);
@@ -238,6 +247,7 @@ export class WriteLimits {
     const state = this.#state;
     if (state.level < FEATURES.releaseReserve || state.undo.journal !== null) return false;
     if (isRedlockDatabase(db) || key.length > KEY_BYTES_MAX) return false;
+    if (item === null && this.#isNameTaken(db, key)) return false;
     const more = { keys: item === null ? 1 : 0, bytes: growthOf(key, item, listBytes) };
     return (
       (item !== null || state.database(db).size < this.#databaseKeysMax + PERMIT_RESERVE.keys) &&

@@ -107,7 +107,8 @@ function tryAcquire(keyspace: Keyspace, operation: LockAcquireOperation): Reply 
     return memoryError ?? replyToHolder(keyspace, operation, downgrade(keyspace, own, operation));
   }
   const keys = [key];
-  if (item !== null || lock !== null) return grantOrEnqueue(keyspace, operation, keys);
+  if (item !== null || lock !== null || keyspace.isHeldElsewhere(db, key, operation))
+    return grantOrEnqueue(keyspace, operation, keys);
   // The lock is free, and has no queue, delay or options.
   return checkGrantLimits(keyspace, operation, keys) ?? grantNow(keyspace, operation, keys);
 }
@@ -228,7 +229,8 @@ function tryAcquireNx(keyspace: Keyspace, request: AcquireRequest, keys: readonl
     if (isSemaphore) return modeDiffers("permits", "exclusive");
     const isNext =
       place !== null && lock !== null && !locks.isDelayed(lock) && isFirstPlace(lock, place);
-    if (item !== null || (!isNext && locks.isReserved(db, key))) isFree = false;
+    const isTaken = item !== null || keyspace.isHeldElsewhere(db, key, terms);
+    if (isTaken || (!isNext && locks.isKeptForWaiters(db, key))) isFree = false;
   }
   const error = checkTenantLease(keyspace, request);
   if (error !== null) return error;
@@ -334,7 +336,7 @@ function grantOrEnqueue(
     // A key that the owner already holds in this mode counts as available, because other waiters are waiting for
     // this owner.
     if (grantOf(item, lock, owner) !== null && (lock?.mode ?? "exclusive") === mode) return true;
-    if (!fits(item, lock, operation)) return false;
+    if (!fits(item, lock, operation) || keyspace.isHeldElsewhere(db, key, operation)) return false;
     if (lock === null) return true;
     // The owner overtakes nobody if its own earlier request, from a closed connection, is next in line.
     const isFirst = duplicates.some((one) => nextInLine(lock) === one);

@@ -152,6 +152,7 @@ function isFree(keyspace: Keyspace, lock: Lock, waiter: Waiter): boolean {
   const item = keyspace.lookup(lock.db, lock.key);
   // The lookup may have expired the lease, which can start a delay.
   if (keyspace.locks.isDelayed(lock)) return false;
+  if (keyspace.isHeldElsewhere(lock.db, lock.key, waiter)) return false;
   if (isNxRequest(waiter)) return item === null;
   const { owner, mode, permits } = waiter;
   return fits(item, lock, { owner, mode, permits, limit: limitOf(lock) });

@@ -9,7 +9,7 @@ import { FEATURES } from "../feature-level.ts";
 import { adoptProvisionalHold, supersedeReacquires } from "../legacy/provisional-holds.ts";
 import { isTenantDatabase } from "../namespace.ts";
 import { bytesOf } from "../state-bytes.ts";
-import { isOwnedBy, lockOf } from "./lock-facts.ts";
+import { anonymousTerms, isOwnedBy, lockOf } from "./lock-facts.ts";
 import type { Asker, Acquisition } from "./lock-operation.ts";
 import type { Holder, Lock, SequenceRecord, Terms } from "./lock-records.ts";
 import { formatToken } from "./format-token.ts";
@@ -407,14 +407,8 @@ function takeOver(
 
 /** Creates a holder record, without client details, for a lock that was acquired with SET. */
 export function attachAnonymousHolder(keyspace: Keyspace, item: Item): Holder {
-  return keyspace.locks.holders.attach(keyspace.locks.lockFor(item.db, item.key), {
-    ...{ session: "", node: 0, boot: 0, request: 0, address: "", data: "" },
-    ...{ permits: 1, delayMs: 0, bind: false, provisional: false, all: false },
-    owner: item.value,
-    ttlMs: 0,
-    mode: "exclusive",
-    reentrant: false,
-  });
+  const { locks } = keyspace;
+  return locks.holders.attach(locks.lockFor(item.db, item.key), anonymousTerms(item.value));
 }
 
 /** Converts an exclusive hold to a shared hold with the same token [L5]. */

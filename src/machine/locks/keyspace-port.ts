@@ -30,6 +30,7 @@ export interface KeyspacePort {
   /** Votes on the Redlock ports are not locks, and have no lock events. */
   readonly votes: { counts(db: number): boolean };
   database(db: number): Database;
+  isHeldElsewhere(db: number, key: string): boolean;
   /** Changes the value and deadline of an item, and keeps its token. */
   rewrite(item: Item, value: string, deadlineMs: Millis): void;
   /** Deletes an item and ends all its holds. */

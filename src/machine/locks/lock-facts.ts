@@ -4,7 +4,7 @@ import type { Millis } from "../../base/ids.ts";
 import { LOCK_RECORD_OVERHEAD_BYTES } from "../../base/limits.ts";
 import type { Item } from "../keyspace/item.ts";
 import { NO_TOKEN_EPOCH } from "../keyspace/item.ts";
-import type { Holder, Lock, LockOptions, Waiter } from "./lock-records.ts";
+import type { Holder, Lock, LockOptions, Terms, Waiter } from "./lock-records.ts";
 import { NO_OPTIONS } from "./lock-records.ts";
 
 /** Returns the lock record of an item, or null for a plain key. */
@@ -31,6 +31,18 @@ export function isNonString(item: Item | null): boolean {
 export function hasSharedHolders(item: Item | null): boolean {
   if (item === null || item.lock === null) return false;
   return (item.lock as Lock).mode !== "exclusive";
+}
+
+/** The terms of a holder record without client details, for a lock that LOCK.ACQUIRE has not granted. */
+export function anonymousTerms(owner: string): Terms {
+  return {
+    ...{ session: "", node: 0, boot: 0, request: 0, address: "", data: "" },
+    ...{ permits: 1, delayMs: 0, bind: false, provisional: false, all: false },
+    owner,
+    ttlMs: 0,
+    mode: "exclusive",
+    reentrant: false,
+  };
 }
 
 /** Returns all locks that a waiter is queued for. */

@@ -1,5 +1,6 @@
 /** The one view of a lock's holders, whichever value type stores them. Every inspection command uses it. */
 import type { Millis } from "../../base/ids.ts";
+import { REDLOCK_LOCKS_DATABASE } from "../../base/limits.ts";
 import { holderSteps } from "../keyspace/command-steps.ts";
 import { FEATURES } from "../feature-level.ts";
 import type { Item } from "../keyspace/item.ts";
@@ -63,7 +64,8 @@ export function holdersOf(item: Item | null): HolderView[] {
         tokenCounter: item.tokenCounter,
         sinceMs: item.sinceMs,
         deadlineMs: item.deadlineMs,
-        holds: holder?.holds ?? 1,
+        // A lock of Redlock votes stores their number there.
+        holds: item.db === REDLOCK_LOCKS_DATABASE ? 1 : (holder?.holds ?? 1),
         permits: holder?.permits ?? 1,
         session: holder?.session ?? "",
         client: clientOfHold(item, holder),

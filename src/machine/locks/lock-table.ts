@@ -199,11 +199,18 @@ export class LockTable {
     return false;
   }
 
-  /**
-   * True if the key is free but has waiters or a delay, so that SET NX must not take it [L2]. The waiters do not count
-   * if the polling client with this `value` is queued ahead of them.
-   */
+  /** True if SET NX must not take a key that does not exist. */
   isReserved(db: number, key: string, value?: string): boolean {
+    return (
+      (db === 0 && this.#host.isHeldElsewhere(db, key)) || this.isKeptForWaiters(db, key, value)
+    );
+  }
+
+  /**
+   * True if the key is free but has waiters or a delay [L2]. The waiters do not count if the polling client with this
+   * `value` is queued ahead of them.
+   */
+  isKeptForWaiters(db: number, key: string, value?: string): boolean {
     const lock = this.findAbsent(db, key);
     if (lock === null) return false;
     if (this.isDelayed(lock)) return true;

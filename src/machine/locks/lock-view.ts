@@ -1,4 +1,5 @@
 /** Builds the replies of LOCK.INFO, LOCK.QUEUE, LOCK.GETOPTIONS, LOCK.TOKEN and LOCK.CHECK. */
+import { REDLOCK_LOCKS_DATABASE } from "../../base/limits.ts";
 import type { MapReply, Reply } from "../../base/reply.ts";
 import { HOLD_ENDING, WRONG_TYPE } from "../error-replies.ts";
 import { FEATURES } from "../feature-level.ts";
@@ -78,6 +79,23 @@ export function withPreviousVersion(reply: Reply): Reply {
 
 /** Returns the fields of LOCK.INFO. Later releases may add fields. */
 export function infoOf(keyspace: Keyspace, item: Item | null, lock: Lock | null): [Reply, Reply][] {
+  const name = item ?? lock;
+  const mayBeVoted = name?.db === REDLOCK_LOCKS_DATABASE || (item === null && name?.db === 0);
+  const voted =
+    mayBeVoted && keyspace.level >= FEATURES.firstVote
+      ? keyspace.databaseIfInUse(REDLOCK_LOCKS_DATABASE)?.get(name.key)
+      : undefined;
+  if (voted === undefined) return fieldsOf(keyspace, item, lock, lock);
+  // Redlock votes hold the lock, and its waiters are in database 0.
+  return fieldsOf(keyspace, voted, lockOf(voted), keyspace.locks.findAbsent(0, voted.key));
+}
+
+function fieldsOf(
+  keyspace: Keyspace,
+  item: Item | null,
+  lock: Lock | null,
+  awaited: Lock | null,
+): [Reply, Reply][] {
   const { nowMs } = keyspace;
   const delayMs = lock !== null && keyspace.locks.isDelayed(lock) ? lock.delayUntilMs - nowMs : 0;
   const holders = holdersOf(item);
@@ -85,11 +103,11 @@ export function infoOf(keyspace: Keyspace, item: Item | null, lock: Lock | null)
     ["mode", modeOf(holders) ?? modeOfFreeLock(keyspace, lock)],
     ["limit", limitOf(lock)],
     ["holders", holders.map((holder) => holderMap(keyspace, holder))],
-    ["waiters", lock?.queue?.size ?? 0],
+    ["waiters", awaited?.queue?.size ?? 0],
     ["delay-ms", delayMs],
     ["revoke", notice(lock?.revoke ?? null, keyspace)],
     ["last-break", notice(lock?.lastBreak ?? null, keyspace)],
-    ["options", options(lock?.options ?? NO_OPTIONS)],
+    ["options", options(awaited?.options ?? NO_OPTIONS)],
   ];
 }
 

@@ -55,7 +55,7 @@ export function importPacket(keyspace: Keyspace, packet: Packet): void {
   assert(restore.finish() === null, "the rows of a packet are consistent");
   bindAllToLongest(keyspace, sessions);
   fenceMovedVotes(keyspace, packet.voteFence, firstVoteRow);
-  for (const row of rows) if (row.kind === "string") votes.arrived(row);
+  for (const row of rows) if (row.kind === "string") votes.arrived(row, packet.redlockQuorum ?? 0);
   if (packet.receipts !== undefined) importReceipts(keyspace, packet.receipts, shiftMs);
   const { version, versionBase } = ownership.facts;
   const facts = {

@@ -4,7 +4,8 @@
  * Every Redlock port shows those locks. So does database 0 of the main port, for a name that it has not locked itself.
  */
 import { REDLOCK_LOCKS_DATABASE } from "../../../base/limits.ts";
-import type { Reply } from "../../../base/reply.ts";
+import type { MapReply, Reply } from "../../../base/reply.ts";
+import { FEATURES } from "../../feature-level.ts";
 import type { Keyspace } from "../../keyspace/keyspace.ts";
 import { isPortLock } from "../../keyspace/votes.ts";
 import { isLock } from "../lock-facts.ts";
@@ -54,18 +55,30 @@ export function listAllLocks(keyspace: Keyspace, operation: LockListOperation): 
     ) as Page;
   const own = listLocks(keyspace, operation) as Page;
   const [cursor, redlocks] = pageOf(REDLOCK_LOCKS_DATABASE, own[0]);
-  if (cursor === 0 || cursor === own[0]) return [own[0], [...own[1], ...redlocks]];
-  return [cursor, [...pageOf(operation.db, cursor)[1], ...redlocks]];
+  if (cursor === 0 || cursor === own[0]) return [own[0], joined(keyspace, own[1], redlocks)];
+  return [cursor, joined(keyspace, pageOf(operation.db, cursor)[1], redlocks)];
+}
+
+/** Joins two pages. A lock of Redlock votes is on both if it has waiters in database 0. */
+function joined({ level }: Keyspace, own: readonly Reply[], redlocks: readonly Reply[]): Reply[] {
+  if (level < FEATURES.firstVote) return [...own, ...redlocks];
+  const keyOf = (lock: Reply): Reply | undefined => (lock as MapReply).entries[0]?.[1];
+  const keys = new Set(own.map(keyOf));
+  return [...own, ...redlocks.filter((lock) => !keys.has(keyOf(lock)))];
 }
 
 /**
  * True if lock commands in this database show the Redlock locks. If so, it first updates them with a running script's
  * writes.
  */
-function showsRedlocks({ votes }: Keyspace, db: number): boolean {
+function showsRedlocks(keyspace: Keyspace, db: number): boolean {
+  const { votes, locks, level } = keyspace;
   if (db === 0 ? votes.quorum === 0 : !votes.counts(db)) return false;
   votes.settle();
-  return true;
+  if (db !== 0 || level < FEATURES.firstVote) return true;
+  return (
+    keyspace.hasKeysIn(REDLOCK_LOCKS_DATABASE) || locks.absent.of(REDLOCK_LOCKS_DATABASE).size > 0
+  );
 }
 
 /** True if the name refers to a Redlock lock, and not to a lock of the client's own database. */

@@ -1,4 +1,4 @@
-/** A quorum of votes on the Redlock ports is one lock, with one token. */
+/** Below the feature `firstVote`, a quorum of votes on the Redlock ports is one lock, with one token. */
 import * as assert from "uvu/assert";
 import {
   LOCK_BREAK_KEPT_MS,
@@ -39,11 +39,17 @@ function at(port: number, operation: Operation): Operation {
   return { ...operation, db: port === MAIN ? 0 : redlockDatabase(port) } as Operation;
 }
 
+const LEVEL = FEATURES.firstVote - 1;
+
 class Ports extends Group {
+  constructor(id: number, options: ConstructorParameters<typeof Group>[1] = {}) {
+    super(id, { level: LEVEL, ...options });
+  }
+
   /** Applies an entry that sets the quorum. */
   quorum(redlockQuorum: number): this {
     const { machine, nowMs, wallMs } = this;
-    const entry = { ...localEntry({ nowMs, wallMs, operations: [] }), redlockQuorum };
+    const entry = { ...localEntry({ nowMs, wallMs, operations: [] }), level: LEVEL, redlockQuorum };
     machine.apply(entry, machine.appliedIndex + 1);
     this.events.push(...lockEventsOf(machine));
     return this;
@@ -96,7 +102,7 @@ function assertAbove(token: bigint | null, earlier: bigint | null): void {
 
 const BREAK = { kind: "lock-break", db: 0, key: "k", reason: "stuck", address: "a:1" } as const;
 
-suite("machine/vote-tally", (test) => {
+suite("machine/quorum-locks", (test) => {
   test("a quorum of Redlock votes is one lock with one token on every Redlock port and on the main port", () => {
     const rig = cluster();
     rig.vote("bob", 1);
