@@ -186,6 +186,7 @@ suite(
       const { tally } = passed("votes", { ...given, faults: ["clock"], lockClients: 0 });
       assert.ok(tally.of("member changes") > 0);
       assert.ok(tally.of("Redlock lists changed") > 0);
+      assert.ok(tally.of("Redlock locks changed ports") > 0);
       assert.ok(tally.of("Redlock tokens") > 0);
     });
 

@@ -169,6 +169,7 @@ const KINDS = [
   "leader preferences",
   "Redlock grants",
   "Redlock lists changed",
+  "Redlock locks changed ports",
   "Redlock tokens",
   "rolled back",
   "over rate",

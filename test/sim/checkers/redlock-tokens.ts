@@ -1,6 +1,7 @@
 /**
  * Checks the locks that Redlock votes form [V4], from two sides. In the event stream, grants and their ends alternate
- * and tokens increase. For clients, a holder with a quorum of votes has a token above that of every earlier holder.
+ * and tokens increase, also between these locks and those of the main port [V7].
+ * For clients, a holder with a quorum of votes has a token above that of every earlier holder.
  */
 import type { GroupId, LogIndex } from "../../../src/base/ids.ts";
 import { REDLOCK_LOCKS_DATABASE } from "../../../src/base/limits.ts";
@@ -9,6 +10,8 @@ import { HOLD_END_KINDS } from "../../../src/machine/events.ts";
 import { isRedlockDatabase } from "../../../src/machine/namespace.ts";
 import type { Checker, Step } from "./checker.ts";
 import { Violation } from "./checker.ts";
+
+export const REDLOCK_PREFIX = "redlock:";
 
 interface Grant {
   readonly owner: string;
@@ -41,7 +44,9 @@ export class RedlockTokens implements Checker {
     this.#quorumMax = Math.max(this.#quorumMax, entry.redlockQuorum ?? 0);
     for (const event of step.events?.list ?? []) {
       if (!("token" in event)) continue;
-      if (event.db === REDLOCK_LOCKS_DATABASE) this.#onEvent(event);
+      const isMainPort =
+        event.db === 0 && event.key.startsWith(REDLOCK_PREFIX) && event.kind !== "rejected";
+      if (event.db === REDLOCK_LOCKS_DATABASE || isMainPort) this.#onEvent(event);
       else if (isRedlockDatabase(event.db) && entry.redlockQuorum !== undefined) {
         throw new Violation(this.name, `a vote for ${event.key} is reported as ${event.kind}`);
       }
@@ -50,7 +55,7 @@ export class RedlockTokens implements Checker {
 
   /**
    * Call this when a client learns that it holds a lock. `votes` is the number of its votes that were cast while all
-   * groups counted votes. Returns true if the client has a token.
+   * groups counted votes, or Infinity if one vote is enough. Returns true if the client has a token.
    */
   clientHolds(key: string, owner: string, votes: number): boolean {
     const token = this.#tokens.get(owner);

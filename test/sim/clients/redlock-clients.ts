@@ -4,7 +4,8 @@
  * update their lists at different times, as during a rollout.
  *
  * This is also the checker: in true time, no two clients hold one lock. Voting starts once every group has the feature
- * level that protects votes. No client uses a list with one address, which `redlock-votes.ts` does not cover.
+ * level that protects votes. From the level at which the first vote takes the lock, clients also use any part of the
+ * list, or the main port of one node.
  */
 import type { NodeId, LogIndex } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
@@ -16,11 +17,11 @@ import type { GroupReplica } from "../../../src/replica/group-replica.ts";
 import { raiseRedlockLevel } from "../../../src/cluster/redlock-level.ts";
 import { redlockDatabase } from "../../../src/server/server.ts";
 import { Violation } from "../checkers/checker.ts";
-import { RedlockTokens } from "../checkers/redlock-tokens.ts";
+import { REDLOCK_PREFIX, RedlockTokens } from "../checkers/redlock-tokens.ts";
 import { operationOf } from "./clients.ts";
 import type { FaultInjector, FaultyWorld } from "../fault-injector.ts";
 
-export const REDLOCK_KEYS = ["redlock:0", "redlock:1", "redlock:2", "redlock:3"] as const;
+export const REDLOCK_KEYS = [0, 1, 2, 3].map((index) => `${REDLOCK_PREFIX}${index}`);
 
 const CLIENTS = 3;
 /** A client gives up an attempt after this time. */
@@ -32,6 +33,7 @@ interface Attempt {
   readonly key: string;
   readonly owner: string;
   readonly list: readonly NodeId[];
+  readonly isMainPort: boolean;
   /** The true time until which the client may use the lock, if it gets a majority. */
   readonly untilMs: number;
 }
@@ -107,36 +109,45 @@ export class RedlockClients {
     });
   }
 
-  #attempt(list: readonly NodeId[]): void {
-    if (list.length < 2) {
-      this.#next(list);
+  #attempt(known: readonly NodeId[]): void {
+    const isExclusive = this.#world.nodes.some(
+      ({ up, core }) => up && hasLevel(core?.replica.groups ?? [], FEATURES.firstVote),
+    );
+    const way = isExclusive ? this.#random.pick(["all", "all", "part", "main"] as const) : "all";
+    if (known.length < (isExclusive ? 1 : 2)) {
+      this.#next(known);
       return;
     }
+    const first = this.#random.pick(known);
+    const isListed = (id: NodeId): boolean =>
+      way === "all" || id === first || (way === "part" && this.#random.chance(1, 3));
+    const list = known.filter(isListed);
     const { events, swarm, tally } = this.#world;
     const ttlMs = this.#random.between(300, 2_500);
     // As Redlock requires, the lease counts from the first request, less the clock drift.
     const untilMs = events.nowMs + ttlMs * (1 - (2 * swarm.driftPpm) / 1_000_000) - 1;
     const [key, owner] = [this.#random.pick(REDLOCK_KEYS), `voter ${(this.#attempts += 1)}`];
-    const attempt = { key, owner, list, untilMs };
+    const attempt = { key, owner, list, untilMs, isMainPort: way === "main" };
     const isCounted = this.#world.nodes.some(
-      ({ up, core }) => up && countsVotes(core?.replica.groups ?? []),
+      ({ up, core }) => up && hasLevel(core?.replica.groups ?? [], FEATURES.redlockLocks),
     );
     let votes = 0;
     let isOver = false;
     // Some requests are lost, so that many locks rest on a bare majority.
     for (const node of list.filter(() => this.#random.chance(4, 5))) {
-      this.#send(node, operationOf({ kind: "acquire", key, owner, ttlMs }), (reply) => {
+      this.#send(attempt, node, operationOf({ kind: "acquire", key, owner, ttlMs }), (reply) => {
         if (reply === OK) votes += 1;
         if (isOver || 2 * votes <= list.length || events.nowMs >= untilMs) return;
         isOver = true;
         this.#granted(attempt);
-        if (this.tokens.clientHolds(key, owner, isCounted ? votes : 0)) tally.add("Redlock tokens");
+        const counted = isExclusive ? Infinity : isCounted ? votes : 0;
+        if (this.tokens.clientHolds(key, owner, counted)) tally.add("Redlock tokens");
       });
     }
     this.#after(ATTEMPT_MS, () => {
       if (!isOver) this.#release(attempt);
       isOver = true;
-      this.#next(list);
+      this.#next(known);
     });
   }
 
@@ -144,7 +155,9 @@ export class RedlockClients {
     const { events, tally } = this.#world;
     const held = this.#holds.get(attempt.key);
     if (held !== undefined && held.untilMs > events.nowMs) {
-      const [one, other] = [held, attempt].map(({ owner, list }) => `${owner} (${list.join()})`);
+      const [one, other] = [held, attempt].map(
+        ({ owner, list, isMainPort }) => `${owner} (${isMainPort ? "main port" : list.join()})`,
+      );
       throw new Violation("one Redlock holder at a time", `${one} and ${other} hold ${held.key}`);
     }
     this.#holds.set(attempt.key, attempt);
@@ -152,6 +165,8 @@ export class RedlockClients {
     if (held !== undefined && held.list.join() !== attempt.list.join()) {
       tally.add("Redlock lists changed");
     }
+    if (held !== undefined && held.isMainPort !== attempt.isMainPort)
+      tally.add("Redlock locks changed ports");
     // The other holders let the lease expire.
     if (this.#random.chance(1, 2)) {
       this.#after(this.#random.below(500), () => {
@@ -164,13 +179,18 @@ export class RedlockClients {
     const { key, owner, list } = attempt;
     if (this.#holds.get(key) === attempt) this.#holds.set(key, { ...attempt, untilMs: 0 });
     for (const node of list) {
-      this.#send(node, operationOf({ kind: "release", key, owner }), () => undefined);
+      this.#send(attempt, node, operationOf({ kind: "release", key, owner }), () => undefined);
     }
   }
 
-  #send(id: NodeId, sent: Operation, resolve: (reply: Reply) => void): void {
+  #send(
+    { isMainPort }: Attempt,
+    id: NodeId,
+    sent: Operation,
+    resolve: (reply: Reply) => void,
+  ): void {
     const { events, nodes, tally } = this.#world;
-    const operation = { ...sent, db: redlockDatabase(id) } as Operation;
+    const operation = { ...sent, db: isMainPort ? 0 : redlockDatabase(id) } as Operation;
     tally.add("operations");
     events.in(this.#random.below(3_000), () => {
       const node = nodes.find((each) => each.id === id);
@@ -187,6 +207,6 @@ function protectsVotes(groups: readonly GroupReplica[]): boolean {
   return lists.size === 1 && groups.every(({ machine }) => machine.level >= FEATURES.voteFence);
 }
 
-function countsVotes(groups: readonly GroupReplica[]): boolean {
-  return groups.length > 0 && groups.every(({ machine }) => machine.level >= FEATURES.redlockLocks);
+function hasLevel(groups: readonly GroupReplica[], level: number): boolean {
+  return groups.length > 0 && groups.every(({ machine }) => machine.level >= level);
 }
