@@ -9,6 +9,7 @@ import {
   language,
   sumOf,
   withMinoritiesDown,
+  withMixedPorts,
   type LibraryRun,
   type Mode,
   type Place,
@@ -215,6 +216,6 @@ language({
     ),
     contention("redislock", "Sentinel"),
     contention("redislock", "cluster"),
-    contention("redsync", "Redlock"),
+    ...withMixedPorts(contention("redsync", "Redlock")),
   ],
 });

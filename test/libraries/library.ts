@@ -22,6 +22,7 @@ import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-clus
 import type { Program } from "../support/programs.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { contendOnAllPorts } from "./mixed-ports.ts";
 import { writeResult, type Mode } from "./results.ts";
 import { until } from "./support.ts";
 
@@ -46,6 +47,8 @@ export interface LibraryRun {
   readonly leadersDie?: boolean;
   /** The program runs repeatedly while the cluster grows to six nodes, and then shrinks or splits. Only for `one address`. */
   readonly scales?: "out and in" | "out and split";
+  /** The program runs with each list of `mixed-ports.ts`, beside the Node.js libraries. Only for `Redlock`. */
+  readonly mixesPorts?: boolean;
   /** The number of nodes, or 0 for a program that starts its own servers. @default 3 */
   readonly nodes?: 0 | 3 | 5;
   /** The number of nodes, counted from the last, that are down for the whole run. */
@@ -124,6 +127,11 @@ export function withMinoritiesDown(run: LibraryRun): LibraryRun[] {
   return [run, { ...run, down: 1 }, { ...run, nodes: 5, down: 1 }, { ...run, nodes: 5, down: 2 }];
 }
 
+/** Returns a Redlock run under contention, and its variant with different lists and the main port. */
+export function withMixedPorts(run: LibraryRun): LibraryRun[] {
+  return [run, { ...run, what: "contention with other lists and the main port", mixesPorts: true }];
+}
+
 /** Runs an `*.e2e.ts` file of this directory as one row of the results. */
 export function endToEnd(library: string, version: string, file: string): LibraryRun {
   const path = fileURLToPath(new URL(file, import.meta.url));
@@ -150,6 +158,11 @@ async function runLibrary(run: LibraryRun, cache: string, hasAgent = false): Pro
     );
   }
   if (run.scales !== undefined) return runWhileScaling(run, cache);
+  if (run.mixesPorts === true) {
+    return contendOnAllPorts(async (ports, scratch) =>
+      passedOf(run, new ManagedProcess(run.command({ cache, ports, scratch }))),
+    );
+  }
   const door = DOORS[run.mode];
   const options = { nodes, doors: door === null ? [] : [door], args: run.args ?? [] };
   return withPaxlockCluster(options, async (cluster, scratch) => {

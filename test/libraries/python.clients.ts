@@ -8,6 +8,7 @@ import {
   language,
   sumOf,
   withMinoritiesDown,
+  withMixedPorts,
   type LibraryRun,
   type Mode,
 } from "./library.ts";
@@ -159,7 +160,7 @@ language({
     ...programs("pottery", "one address", ["walk"]),
     ...programs("redlock-py", "one address", ["walk"]),
     ...programs("pottery", "Redlock", ["walk"]).flatMap(withMinoritiesDown),
-    ...programs("pottery", "Redlock", ["contention"]),
+    ...programs("pottery", "Redlock", ["contention"]).flatMap(withMixedPorts),
     ...programs("redlock-py", "Redlock", ["walk"]).flatMap((run): LibraryRun[] => [
       run,
       { ...run, nodes: 5 },

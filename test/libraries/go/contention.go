@@ -18,6 +18,8 @@ import (
 const (
 	workers = 5
 	contend = 20 * time.Second
+	// contended is also the key of the other libraries in mixed-ports.ts.
+	contended = "redlock:order:7"
 	// turnLease is far more than a turn takes, also on a slow machine.
 	turnLease = 10 * time.Second
 )
@@ -60,7 +62,7 @@ func (contention *Contention) work(ctx context.Context, end time.Time) {
 	})
 	defer library.close()
 	for time.Now().Before(end) {
-		lock, err := library.take(ctx, "turn", true)
+		lock, err := library.take(ctx, contended, true)
 		if errors.Is(err, errTaken) {
 			continue
 		}
@@ -82,7 +84,7 @@ func (contention *Contention) work(ctx context.Context, end time.Time) {
 
 // turn runs the critical section, and fails if another worker is inside it.
 func (contention *Contention) turn(lock *Lock) {
-	path := filepath.Join(contention.folder, "turn")
+	path := filepath.Join(contention.folder, "held")
 	file, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		log.Fatal("two have the lock: ", err)
