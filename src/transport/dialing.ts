@@ -76,11 +76,13 @@ export class Dial {
     const { host, port } = parsed.endpoint;
     this.#endpoint = parsed.endpoint;
     const { tls } = options;
-    const where = { host, port, noDelay: true, lookup: options.lookup };
+    const where = { host, port, lookup: options.lookup };
     this.#socket =
       tls === null
         ? connect(where)
         : connectTls({ ...where, ...tls, ...(isIP(host) === 0 ? { servername: host } : {}) });
+    // `tls.connect` ignores the option `noDelay`.
+    this.#socket.setNoDelay();
     this.#socket.once(tls === null ? "connect" : "secureConnect", () => {
       this.#connected = true;
       this.#say("hello");
