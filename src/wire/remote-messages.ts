@@ -19,7 +19,7 @@ export interface SummaryMessage {
   readonly counts: readonly DatabaseCounts[] | null;
 }
 
-/** Shows the leader that the node is alive [S2]. */
+/** Shows the leader that the node is alive [G5]. */
 export interface SummaryAckMessage {
   readonly kind: "summary-ack";
   readonly group: GroupId;

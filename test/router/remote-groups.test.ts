@@ -138,7 +138,7 @@ suite("router/remote-groups", (test) => {
     );
   });
 
-  test("[S1] the summaries of a remote group report a new leader, and a group without a majority becomes leaderless", () => {
+  test("[G4] the summaries of a remote group report a new leader, and a group without a majority becomes leaderless", () => {
     const world = placedWorld({ nodes: 4 });
     const { summary } = world.node(REMOTE).core.group(1);
     change(world);
@@ -152,7 +152,7 @@ suite("router/remote-groups", (test) => {
     world.until("the group is leaderless", () => summary.leaderless, 3_000);
   });
 
-  test("[S1] a group's slot list is sent when it changes, and on request to a node that has missed the change", () => {
+  test("[G4] a group's slot list is sent when it changes, and on request to a node that has missed the change", () => {
     const world = placedWorld({ nodes: 4 });
     const node = world.node(REMOTE);
     const { text } = KeySlots.of([keySlot(0, "b")]);

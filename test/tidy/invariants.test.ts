@@ -1,52 +1,20 @@
-/** Every invariant label that code or tests cite is defined, in the contributor notes or in a file header. */
-import { readdirSync, readFileSync } from "node:fs";
-import { join } from "node:path";
-import { fileURLToPath } from "node:url";
+/** Every invariant label that code or tests cite is defined once, in the contributor notes or in a file header. */
 import * as assert from "uvu/assert";
 import { suite } from "../support/suite.ts";
+import type { Files } from "./invariants.ts";
+import { definitionsIn, readSources } from "./invariants.ts";
 import { readPages } from "./pages.ts";
-
-/** File contents by path. */
-type Files = ReadonlyMap<string, string>;
-
-const root = fileURLToPath(new URL("../../", import.meta.url));
-
-function readSources(): Files {
-  const paths = ["src", "test"]
-    .flatMap((directory) =>
-      readdirSync(join(root, directory), { recursive: true, encoding: "utf8" }).map((path) =>
-        join(directory, path),
-      ),
-    )
-    .filter((path) => path.endsWith(".ts") && !path.endsWith("invariants.test.ts"));
-  return new Map(paths.map((path) => [path, readFileSync(join(root, path), "utf8")]));
-}
-
-function labelsIn(texts: Iterable<string>, pattern: RegExp): string[] {
-  return [...texts].flatMap((text) =>
-    [...text.matchAll(pattern)].flatMap(([, labels = ""]) => labels.split(" ")),
-  );
-}
 
 /** The labels that a file cites, as `[P1]` or `[P1 P2]`. An array of the file's own constants is no citation. */
 function citedIn(text: string): string[] {
-  return labelsIn([text], /\[([A-Z]\d+(?: [A-Z]\d+)*)\]/g).filter(
-    (label) => !text.includes(`const ${label} =`),
-  );
+  return [...text.matchAll(/\[([A-Z]\d+(?: [A-Z]\d+)*)\]/g)]
+    .flatMap(([, labels = ""]) => labels.split(" "))
+    .filter((label) => !text.includes(`const ${label} =`));
 }
 
-/**
- * Returns `path: label` for each citation without a definition. A page defines a label with a list item that starts with
- * it in bold. A comment line that starts with a label defines it only if no page lists labels with that letter, so that
- * a page's list must be complete.
- */
+/** Returns `path: label` for each citation without a definition. */
 function undefinedCitations(sources: Files, pages: Files): string[] {
-  const listed = labelsIn(pages.values(), /^- \*\*\[([A-Z]\d+)\]/gm);
-  const letters = new Set(listed.map((label) => label.charAt(0)));
-  const inComments = labelsIn(sources.values(), /^ \* \[([A-Z]\d+)\] \w/gm).filter(
-    (label) => !letters.has(label.charAt(0)),
-  );
-  const defined = new Set([...listed, ...inComments]);
+  const defined = new Set(definitionsIn(sources, pages).map(({ label }) => label));
   return [...sources, ...pages].flatMap(([path, text]) =>
     citedIn(text)
       .filter((label) => !defined.has(label))
@@ -54,13 +22,29 @@ function undefinedCitations(sources: Files, pages: Files): string[] {
   );
 }
 
+/** Returns `path: label` for each definition of a label that is already defined. */
+function duplicates(sources: Files, pages: Files): string[] {
+  return definitionsIn(sources, pages)
+    .filter(({ label }, index, all) => all.findIndex((other) => other.label === label) < index)
+    .map(({ label, path }) => `${path}: ${label}`);
+}
+
 suite("tidy/invariants", (test) => {
-  test("every cited invariant is defined", () => {
+  test("every cited invariant is defined, and no label is defined twice", () => {
     const sources = readSources();
     const cited = new Set([...sources.values()].flatMap(citedIn));
 
     assert.ok(["C1", "K1", "L15", "M1", "P13", "V1"].every((label) => cited.has(label)));
     assert.equal(undefinedCitations(sources, readPages()), []);
+    assert.equal(duplicates(sources, readPages()), []);
+  });
+
+  test("[planted] a second definition is found, but a comment may repeat a page's", () => {
+    const pages = new Map(["a.md", "b.md"].map((path) => [path, "- **[S1] Rule.**\n"]));
+    const header = "/**\n * [K1] Rule.\n * [S1] Rule.\n */\n";
+    const sources = new Map(["a.ts", "b.ts"].map((path) => [path, header]));
+
+    assert.equal(duplicates(sources, pages), ["b.md: S1", "b.ts: K1"]);
   });
 
   test("[planted] an unknown label, and a label missing from its page, are found", () => {

@@ -21,9 +21,10 @@ import { MEANT_DIFFERENCES } from "../differential/meant-differences.ts";
 import { COMMAND_GROUPS, COMMAND_NOTES, OWN_GROUPS } from "./command-notes.ts";
 import { commandSyntax } from "./command-syntax.ts";
 import { DEPENDENCY_REASONS, DEV_DEPENDENCY_REASONS } from "./dependency-reasons.ts";
+import { definitionsIn, invariantRows, readSources } from "./invariants.ts";
 import { layers, mermaid } from "./layers.cjs";
 import { MISSING_COMMANDS } from "./missing-commands.ts";
-import type { Pages } from "./pages.ts";
+import { readPages, type Pages } from "./pages.ts";
 import { USER_LIMITS, type LimitRow } from "./user-limits.ts";
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
@@ -38,6 +39,7 @@ export const SECTIONS: ReadonlyMap<string, () => string> = new Map([
   ["metrics", metricTable],
   ["layers-drawing", () => fenced("mermaid", mermaid())],
   ["layers", layerTable],
+  ["invariants", invariantTable],
   ["dependencies", dependencyTable],
   ["limits", limitTables],
   ["libraries", () => librarySentence(readResults())],
@@ -92,6 +94,16 @@ export function markdownTable(
   const line = (cells: readonly string[]): string =>
     `| ${cells.map((cell) => cell.replace(/\n/g, " ").replaceAll("|", "\\|")).join(" | ")} |\n`;
   return `${line(head)}|${"---|".repeat(head.length)}\n${rows.map(line).join("")}`;
+}
+
+/** The index reads every source file, so it is made once. */
+let invariantIndex: string | undefined;
+
+function invariantTable(): string {
+  return (invariantIndex ??= markdownTable(
+    ["letter", "subject", "defined in"],
+    invariantRows(definitionsIn(readSources(), readPages())),
+  ));
 }
 
 function fenced(language: string, text: string): string {

@@ -76,7 +76,7 @@ export class RemoteSummary {
   }
 
   /**
-   * Stores the parts of a message that are not older than the known ones [S1]. A new leader may have applied less than
+   * Stores the parts of a message that are not older than the known ones [G4]. A new leader may have applied less than
    * its predecessor, so the leader is ordered by ballot and the state by log index.
    */
   received(from: NodeId, { figures, ownership, slots, counts }: SummaryMessage): void {

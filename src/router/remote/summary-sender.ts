@@ -2,8 +2,8 @@
  * Sends the summary of each group that this node leads to all other nodes: several times per lease, and immediately
  * after an election or a change of members or slots. The large parts are sent only when they are needed.
  *
- * [S1] Summaries are hints. A newer one replaces an older one, and the group's own log decides who owns a slot.
- * [S2] The acknowledgement of a summary is a sign of life. Otherwise a leader would end the sessions of a quiet node.
+ * [G4] Summaries are hints. A newer one replaces an older one, and the group's own log decides who owns a slot.
+ * [G5] The acknowledgement of a summary is a sign of life. Otherwise a leader would end the sessions of a quiet node.
  */
 import type { Ballot, GroupId, Millis, NodeId } from "../../base/ids.ts";
 import { STATE_DATABASES } from "../../base/limits.ts";

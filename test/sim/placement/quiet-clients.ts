@@ -1,6 +1,6 @@
 /**
  * Clients that each take one bound lock and then send nothing for longer than the session timeout. A healthy node must
- * keep its sessions even in a group that it does not host and has no reason to contact [S2].
+ * keep its sessions even in a group that it does not host and has no reason to contact [G5].
  */
 import type { Reply } from "../../../src/base/reply.ts";
 import { NOBODY } from "../../../src/commands/lock/lock-acquire-options.ts";
@@ -12,7 +12,7 @@ import type { LockAsk } from "../lock-history.ts";
 import { isArray } from "../lock-history.ts";
 import type { SimNode } from "../sim-node.ts";
 
-export const QUIET_NODES = "a healthy node keeps its bound locks [S2]";
+export const QUIET_NODES = "a healthy node keeps its bound locks [G5]";
 
 /** Above the ids of the connections of all other clients. */
 const FIRST_CONNECTION = 1_000_000;
