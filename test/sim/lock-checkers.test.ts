@@ -572,7 +572,7 @@ suite("sim/lock-checkers", (test) => {
 
   test("replies that grant a writer alongside a reader or another writer are detected", () => {
     const reader = acquire("rw:0", "a", { mode: "shared" });
-    const checker = new LockTold(0);
+    const checker = new LockTold(0, 0);
     tell(checker, told(lockWait(reader), 0, 1, grant(1)));
     tell(
       checker,
@@ -588,14 +588,22 @@ suite("sim/lock-checkers", (test) => {
   });
 
   test("a lease that is later bound to a session may end before its reported TTL", () => {
-    const checker = new LockTold(0);
+    const checker = new LockTold(0, 0);
     tell(checker, told(lockWait(acquire("rw:0", "a")), 0, 1, grant(1)));
     tell(checker, told(lockWait(acquire("rw:0", "a", { bind: true })), 2, 3, grant(1)));
     tell(checker, told(lockWait(acquire("rw:0", "b")), 4, 5, grant(2)));
   });
 
+  test("a second grant within the grace period of a bound grant is detected [L19]", () => {
+    const checker = new LockTold(0, 100);
+    tell(checker, told(lockWait(acquire("rw:0", "a", { bind: true, ttlMs: 0 })), 0, 500, grant(1)));
+    fires(/b is told it has rw:0 exclusive, which a holds/, () => {
+      tell(checker, told(lockWait(acquire("rw:0", "b")), 0, 590, grant(2)));
+    });
+  });
+
   test("a reader still counts as a holder after its upgrade returns nil", () => {
-    const checker = new LockTold(0);
+    const checker = new LockTold(0, 0);
     const reader = acquire("rw:0", "a", { mode: "shared" });
     tell(checker, told(lockWait(reader), 0, 1, grant(1)));
     tell(checker, told(lockWait(acquire("rw:0", "a", { ttlMs: 10, waitMs: 5 })), 2, 8, null));
@@ -604,8 +612,8 @@ suite("sim/lock-checkers", (test) => {
     });
   });
 
-  test("the reply checker does not count released, broken or bound locks as held", () => {
-    const checker = new LockTold(0);
+  test("the reply checker does not count released or broken locks as held, nor bound ones after their grace period", () => {
+    const checker = new LockTold(0, 0);
     tell(checker, told(lockWait(acquire("rw:0", "a")), 0, 1, grant(1)));
     tell(checker, told({ kind: "operation", operation: release("rw:0", "a") }, 2, 9, 1));
     tell(checker, told(lockWait(acquire("rw:0", "b")), 3, 4, grant(2)));
@@ -621,7 +629,7 @@ suite("sim/lock-checkers", (test) => {
   });
 
   test("replies that grant more permits than the limit are detected", () => {
-    const checker = new LockTold(0);
+    const checker = new LockTold(0, 0);
     const two = { mode: "permits", permits: 1, limit: 2 } as const;
     for (const [index, owner] of ["a", "b"].entries()) {
       tell(checker, told(lockWait(acquire("sem:0", owner, two)), index, index, grant(1 + index)));
@@ -632,7 +640,7 @@ suite("sim/lock-checkers", (test) => {
   });
 
   test("a later client with a lower token is detected", () => {
-    const checker = new LockTold(0);
+    const checker = new LockTold(0, 0);
     tell(checker, told(lockWait(acquire("rw:0", "a")), 0, 1, grant(5)));
     fires(/the token of rw:0 goes from 5 of a to 4 of b/, () => {
       tell(checker, told(lockWait(acquire("rw:0", "b")), 1_500, 1_501, grant(4)));

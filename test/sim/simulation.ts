@@ -265,18 +265,12 @@ export class Simulation implements World, FaultyWorld {
       this.#lockClosed,
       new LockList(twins),
       new LockDelivered(twins),
-      new LockTold(swarm.driftPpm),
+      new LockTold(swarm.driftPpm, swarm.sessionGraceMs),
       new LockRefused(twins),
       new LockOrder(tally),
-      new LockWatch(twins),
-      // A lock can move to a group whose leader has not heard from its node. Ticks make the timeout inexact.
-      new LockBound(
-        twins,
-        swarm.driftPpm,
-        swarm.groups > 1 || swarm.moves || swarm.placement !== "off"
-          ? 0
-          : swarm.sessionTimeoutMs / 2,
-      ),
+      new LockWatch(twins, swarm.driftPpm),
+      // The leader counts the timeout in ticks, which can take a quarter of it here.
+      new LockBound(twins, swarm.driftPpm, swarm.sessionTimeoutMs * 0.75),
       this.#lockAnswers,
     ];
     const elementKeys = elementKeysOf(swarm);

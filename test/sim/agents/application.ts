@@ -22,7 +22,12 @@ export type Steps<Returned = void> = Generator<
 >;
 
 export interface Workload {
-  /** True if a node failure may close the connection. */
+  /**
+   * True if a node failure may close the connection.
+   *
+   * Allowed by failover.md: "A connection also closes when its node fails or stops if it"
+   * Allowed by upgrading.md: "a connection that waits or has requested a lock closes when its agent moves"
+   */
   readonly isPinned?: boolean;
   /** How long its commands may block. */
   readonly blocksMs?: number;
@@ -39,13 +44,24 @@ export interface Workload {
 export interface AppWorld {
   readonly events: EventQueue;
   readonly tally: Tally;
-  /** False if a channel's messages can come from several groups, which have no common order. */
+  /**
+   * False if a channel's messages can come from several groups, which have no common order.
+   *
+   * Allowed by scaling.md: "A key's events and its scripts' messages from the new group may overtake those from the old
+   * one."
+   */
   readonly keepsMessageOrder: boolean;
   /** False while a node of an older release keeps waits from moving. */
   readonly hasNamedWaits: boolean;
   readonly nodeSettings: readonly Settings[];
   readonly phase: "work" | "finish" | "audit" | "stop";
-  /** An application has noticed a fault. */
+  /**
+   * An application has noticed a fault.
+   *
+   * Allowed by failover.md: "Connections close if the agent restarts"
+   * Allowed by guarantees.md: "While two of three nodes, or three of five, are down or unreachable, reads and writes
+   * return CLUSTERDOWN."
+   */
   disturbed(what: string): void;
   /** An application has waited this long for a reply or a message. */
   waited(ms: number, what: () => string): void;
@@ -198,6 +214,8 @@ export class Application implements ConnectionOwner {
     if (this.#workload.expectedErrors?.includes(result.text) === true) return;
     this.world.tally.add("agent errors");
     // A pipeline gets these errors instead of being reordered by a resend, an election or a slot move.
+    // Allowed by guarantees.md: "During a failover or slot move, a command fails with TRYAGAIN rather than run out of
+    // order."
     const isLateRead = verb === "GET" && [OVERTAKEN.text, READ_LOST.text].includes(result.text);
     const isOrderKept = isLateRead || result.text === MOVED.text;
     if (!isOrderKept || later.length === 0)

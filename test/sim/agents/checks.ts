@@ -5,7 +5,11 @@ import type { Result } from "./connection.ts";
 import type { Counter } from "./ledger.ts";
 import { isFailure } from "./ledger.ts";
 
-/** Covers the drift of the nodes' clocks. */
+/**
+ * Covers the drift of the nodes' clocks.
+ *
+ * Allowed by guarantees.md: "Monotonic clocks run at the right rate, within 0.1%"
+ */
 export const LEASE_MARGIN_MS = 20;
 
 export function expect(isTrue: boolean, { name }: Application, what: string, result: Result): void {

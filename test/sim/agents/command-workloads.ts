@@ -45,6 +45,8 @@ function surrounding(app: Application, samples: readonly string[]): Workload {
       const results = yield [increment, ...lines.map((line) => line.split(" ")), increment];
       counter.incremented(results[0]);
       counter.incremented(results.at(-1));
+      // Allowed by reference/errors.md: "The latter applies to PUBLISH, FLUSHALL, administrative commands, commands
+      // behind a denied MULTI or SELECT"
       const mayBeUnknown = SAMPLES.unrepeatable.includes(sample) || sample === "MULTI now";
       if (!mayBeUnknown && app.world.hasNamedWaits && results.some(isUncertain))
         app.world.disturbed(`${app.name} got ${JSON.stringify(results)} for ${sample}`);

@@ -8,7 +8,11 @@ export function isFailure(result: Result): boolean {
   return result === undefined || isErrorReply(result);
 }
 
-/** True if the command may have run, or may still run. Every other error promises that it has not. */
+/**
+ * True if the command may have run, or may still run. Every other error promises that it has not.
+ *
+ * Allowed by guarantees.md: "The command may have run, or may run later."
+ */
 export function isUncertain(result: Result): boolean {
   return result === undefined || (isErrorReply(result) && result.text.startsWith("UNKNOWN"));
 }
@@ -109,7 +113,12 @@ class QueueOrder {
 export class Ledger {
   readonly messages = new Map<string, Message>();
   readonly queue = new QueueOrder();
-  /** The pops that may have taken an element to a connection that has closed. */
+  /**
+   * The pops that may have taken an element to a connection that has closed.
+   *
+   * Allowed by known-limits.md: "A blocking pop can lose its element if the application disconnects while its node
+   * fails"
+   */
   uncertainPops = 0;
   readonly #holders = new Map<string, { readonly owner: string; readonly untilMs: number }>();
   readonly #replaced = new Set<ClientReply>();

@@ -6,7 +6,11 @@ import type { SimNode } from "../sim-node.ts";
 import { NotAlive } from "../simulation.ts";
 import type { Swarm } from "../swarm.ts";
 
-/** The longest pause that one fault may cause: usually, and if a group needs an election. */
+/**
+ * The longest pause that one fault may cause: usually, and if a group needs an election.
+ *
+ * Allowed by failover.md: "Requests pause during an election"
+ */
 const PAUSE_MS_MAX = { usual: 500, election: 1_500 };
 
 /** Matches the description of a wait for a subscription or a message. */
@@ -56,12 +60,15 @@ export class PauseLimit {
     if (ms <= this.#limitMs) return;
     // Without a local replica, a subscriber waits for a new group's first election, and for one lease period if the
     // source of a group's events is silent.
+    // Allowed by known-limits.md: "Any frozen node can delay new or slow scripts by a second, and with placement also
+    // Pub/Sub messages."
     const hasNewGroup = nowMs - this.#newest.atMs < PAUSE_MS_MAX.election;
     const isFeedSlow =
       (this.#silentNode !== null && SUBSCRIBER_WAIT.test(what())) ||
       (hasNewGroup && / for p?subscribe /.test(what()));
     if (this.#swarm.placement !== "off" && isFeedSlow && ms <= PAUSE_MS_MAX.election) return;
     // The peers respect the turn of a silent node until its report is one second old; see `server/tenants/turns.ts`.
+    // Allowed by known-limits.md: "Any frozen node can delay new or slow scripts by a second"
     if (this.#hasSilentTurn && SCRIPT_WAIT.test(what()) && ms <= PAUSE_MS_MAX.election) return;
     throw new NotAlive(`a pause is at most ${this.#limitMs} ms: ${Math.round(ms)} ms of ${what()}`);
   }

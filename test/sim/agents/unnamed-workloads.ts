@@ -12,6 +12,7 @@ function renewing(app: Application): Workload {
   const keys = counters.map(({ key }) => key);
   return {
     // A resent batch returns UNKNOWN if its slots have moved.
+    // Allowed by reference/errors.md: "a DEL or batch renewal across groups whose slots have moved"
     isPinned: true,
     *round() {
       const [result] = yield [["EVAL", BATCH, String(keys.length), ...keys, "30000", ...keys]];
@@ -38,6 +39,7 @@ function undoing(app: Application, destroy: Command, create: Command, read: Comm
         found,
       );
       const [destroyed] = yield [destroy];
+      // Allowed by failover.md: "So does FLUSHDB or an administrative write whose node fails."
       mayRunLate ||= isFailure(destroyed);
       if (mayRunLate)
         app.world.disturbed(`${app.name} got ${JSON.stringify(destroyed)} for ${destroy[0]}`);
@@ -80,6 +82,7 @@ function mixing(app: Application): Workload {
       const [before, result, after] = yield [increment, command, increment];
       counter.incremented(before);
       counter.incremented(after);
+      // Allowed by failover.md: "An unanswered PUBLISH returns UNKNOWN."
       if (result !== undefined && isErrorReply(result) && command[0] !== "PUBLISH")
         app.world.disturbed(`${app.name} got ${result.text} for ${command[0]}`);
       app.closeIn(0);

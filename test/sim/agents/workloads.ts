@@ -79,8 +79,7 @@ function* holding(
   yield app.random.between(1, 60);
   app.ledger.releasing(key, owner);
   const [result] = yield [release];
-  const wasHeld = result !== 0 || release[0] !== "EVAL";
-  expect(wasHeld || app.nowMs >= untilMs, app, "the release", result);
+  expect(result !== 0 || app.nowMs >= untilMs, app, "the release", result);
 }
 
 /** Takes a lock as the Redlock libraries do. */

@@ -74,13 +74,6 @@ export function requestName({
   return `${node}.${boot}.${request}`;
 }
 
-/** These actions are retried unchanged or are not unique, so a rejected one may have an applied duplicate. */
-const REPEATABLE: ReadonlySet<Action["kind"]> = new Set<Action["kind"]>([
-  "release",
-  "unlock",
-  "expire",
-]);
-
 export class Acknowledged implements Checker {
   readonly name = "what is acknowledged is applied, what is refused is not";
   /** The true time at which each write was first applied by any replica. */
@@ -133,8 +126,11 @@ export class Acknowledged implements Checker {
   }
 
   onHistory(history: readonly Call[]): void {
+    // A retry is the same write as its first attempt, so the log cannot tell them apart.
+    const accepted = history.filter(({ outcome }) => outcome !== "refused");
+    const mayHaveRun = new Set(accepted.map(({ action }) => identityOfAction(action)));
     for (const call of history) {
-      if (call.outcome !== "refused" || REPEATABLE.has(call.action.kind)) continue;
+      if (call.outcome !== "refused" || mayHaveRun.has(identityOfAction(call.action))) continue;
       if (this.appliedMs(call) !== null) {
         throw new Violation(this.name, `call ${call.id} was refused and is applied all the same`);
       }

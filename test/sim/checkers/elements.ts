@@ -24,7 +24,11 @@ interface Waiting {
   readonly boot: number;
   readonly keys: readonly string[];
   endsMs: number;
-  /** True if the waiter's node is considered lost or has ended the session. */
+  /**
+   * True if the waiter's node is considered lost or has ended the session.
+   *
+   * Allowed by locks.md: "When it ends, its waiting requests are cancelled"
+   */
   isAway: boolean;
 }
 
@@ -145,6 +149,8 @@ export class Elements implements Checker {
     } else if (operation.kind === "element-put-back") {
       // The element is put back because its client disconnected before receiving it.
       const [, , back = ""] = operation.args;
+      // Allowed by reference/redis-differences.md: "If a client disconnects before it receives a popped element,
+      // Paxlock puts the element back."
       if (this.#told.has(back)) this.#fail(`${back} was told of, and put back`);
       if (!this.#taken.delete(back)) this.#fail(`${back} was put back, and nobody had it`);
       this.#here.lists.get(operation.key)?.unshift(back);

@@ -21,7 +21,11 @@ export interface Subscriber {
 
 /** The progress of one subscriber in one group. */
 interface Cursor {
-  /** Entries up to this log index were applied before the subscription, so they may be missing or incomplete. */
+  /**
+   * Entries up to this log index were applied before the subscription, so they may be missing or incomplete.
+   *
+   * Allowed by locks.md: "a disconnected subscriber misses them"
+   */
   readonly optional: LogIndex;
   /** The log index of the last entry or gap that was delivered. */
   through: LogIndex;
@@ -72,6 +76,8 @@ export class EventFeeds implements Checker {
   delivered(subscriber: Subscriber, events: readonly [GroupEvent, ...GroupEvent[]]): void {
     const [{ kind, group, index }] = events;
     const cursor = this.#cursorOf(subscriber, group);
+    // Allowed by guarantees.md: "Pub/Sub messages, lock events and cache invalidations are delivered at most once, and
+    // can be late."
     if (kind === "gap") {
       if (index >= cursor.through) cursor.rest = [];
       cursor.through = Math.max(cursor.through, index);

@@ -31,6 +31,8 @@ export class Exclusion implements Checker {
   /**
    * Client clocks may be slow by `driftPpm`, so clients shorten their leases slightly, as Redlock prescribes.
    * `isLock` is true for keys whose lease only the owner changes.
+   *
+   * Allowed by guarantees.md: "Monotonic clocks run at the right rate, within 0.1%"
    */
   constructor(driftPpm: number, isLock: (key: string) => boolean) {
     this.#slowest = 1 - (2 * driftPpm) / 1_000_000;
@@ -46,7 +48,11 @@ export class Exclusion implements Checker {
       this.#answered(step.call);
   }
 
-  /** Breaks are tracked when applied, because the request may have been sent long before the grant. */
+  /**
+   * Breaks are tracked when applied, because the request may have been sent long before the grant.
+   *
+   * Allowed by locks.md: "LOCK.BREAK passes it to the next waiter by force."
+   */
   #break({ entry, nowMs }: Extract<Step, { kind: "applied" }>): void {
     for (const operation of entry.operations) {
       if (operation.kind !== "lock-break") continue;

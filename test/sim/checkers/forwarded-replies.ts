@@ -24,7 +24,12 @@ export class ForwardedReplies implements Checker {
   readonly #highest = new Map<GroupId, number>();
   readonly #windows = new Map<string, Window>();
 
-  /** `isLeaving` is true once the operator has asked to remove the node. */
+  /**
+   * `isLeaving` is true once the operator has asked to remove the node.
+   *
+   * Allowed by operations.md: "The cluster orders a removed node to stop about one --request-timeout after its
+   * removal."
+   */
   constructor(isLeaving: (node: NodeId) => boolean) {
     this.#isLeaving = isLeaving;
   }
@@ -59,6 +64,7 @@ export class ForwardedReplies implements Checker {
   }
 
   #settled(step: Extract<Step, { kind: "forward-settled" }>): void {
+    // Allowed by guarantees.md: "The command may have run, or may run later."
     const { node, boot, group, sequence, reply } = step;
     if (isError(reply)) return;
     const window = this.#windows.get(`${group} ${node}`);

@@ -35,6 +35,7 @@ export class GroupTimeIsSlow implements Checker {
     /** Returns the start time of the current event-loop turn. No timestamp taken in the turn is earlier. */
     readonly turnBeganMs: () => number;
   }) {
+    // Allowed by guarantees.md: "Monotonic clocks run at the right rate, within 0.1%"
     this.#rate = 1 + options.driftPpm / 1_000_000;
     this.#committed = options.committed;
     this.#turnBeganMs = options.turnBeganMs;

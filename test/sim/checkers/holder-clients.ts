@@ -24,7 +24,11 @@ export class HolderClients implements Checker {
   /** For each owner, the identities of the clients that use it. A lock client gains one with each new connection. */
   readonly #users = new Map<string, Set<ReadonlySet<ClientIdentity>>>();
   readonly #connectionsOf = new Map<number, Set<ClientIdentity>>();
-  /** The owners that were stored while a group was below the feature level that records client identities. */
+  /**
+   * The owners that were stored while a group was below the feature level that records client identities.
+   *
+   * Allowed by upgrading.md: "Locks taken at these levels have no client name or user"
+   */
   readonly #anonymous = new Set<string>();
 
   readonly stepKinds = ["invoked", "asked", "applied"] as const;

@@ -29,7 +29,12 @@ export interface Tolerance {
 /** The tolerance for two timestamps that are each rounded down. */
 const ROUNDING_MS = 2;
 
-/** Whether the key may have expired by `nowMs`. */
+/**
+ * Whether the key may have expired by `nowMs`.
+ *
+ * Allowed by guarantees.md: "Monotonic clocks run at the right rate, within 0.1%"
+ * Allowed by guarantees.md: "Leases do not count down while the cluster has no leader"
+ */
 export function mayRunOut(state: KeyState, nowMs: number, { driftPpm }: Tolerance): boolean {
   if (state.value === null || state.endMs === Infinity) return false;
   const earlyMs = (state.ttlMs * driftPpm) / 1_000_000 + ROUNDING_MS;
@@ -63,12 +68,17 @@ export function stepKey(
       if (state.value !== null) return answers(call, null) ? state : null;
       if (succeeded(call)) return leased(action.owner, call, action.ttlMs);
       // A free lock may be refused because it has waiters, which this model does not track.
+      // Allowed by locks.md: "SET … NX, SETNX, MSETNX and RENAMENX fail on a reserved lock, as if the key existed"
       return isMixed(key) ? state : null;
     case "lock":
+      // Allowed by locks.md: "a request without WAIT never overtakes a waiter"
+      // Allowed by locks.md: "A waiting call also returns nil if its node pauses for longer than --session-timeout."
       if (call.outcome === "answered" && call.reply === null) return state;
       if (state.value !== null) return call.outcome === "answered" ? null : state;
       if (call.outcome === "answered") return leased(action.owner, call, action.ttlMs);
       // A lock granted to a disconnected client is released at an unknown time.
+      // Allowed by locks.md: "Until a retry or LOCK.RENEW … TOKEN succeeds, the grant may be withdrawn, even if a read
+      // shows it."
       return { ...leased(action.owner, call, action.ttlMs), endMs: -Infinity };
     case "renew":
       if (state.value !== action.owner) return answers(call, null) ? state : null;
@@ -114,7 +124,11 @@ export function stepKey(
   }
 }
 
-/** True if the call received `expected` or its reply is unknown. */
+/**
+ * True if the call received `expected` or its reply is unknown.
+ *
+ * Allowed by guarantees.md: "The command may have run, or may run later."
+ */
 function answers(call: Call, expected: Reply): boolean {
   return call.outcome !== "answered" || call.reply === expected;
 }

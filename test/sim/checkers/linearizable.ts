@@ -213,6 +213,9 @@ export class Linearizable implements Checker {
    * A waiter receives nil if its grant was lost in transit and had ended by the time its node asked again.
    * Such a waiter held the key during part of its call. `lock-refused.ts` checks that it holds nothing after
    * the reply.
+   *
+   * Allowed by locks.md: "If a grant reaches the node so late that it may have ended, the call returns TRYAGAIN or nil,
+   * and the owner holds nothing."
    */
   #asItWas(call: Call): Call {
     const { action, outcome, reply } = call;

@@ -45,13 +45,10 @@ export class LockAnswers implements Checker {
     );
   }
 
+  /** Allowed by guarantees.md: "Requests wait up to --request-timeout (5 seconds) while the followers elect a new leader." */
   #patienceMs(call: LockCall): number {
-    const requestMs = this.#requestTimeoutMs;
-    const claim = claimOf(call);
-    if (claim !== null) return claim.waitMs + requestMs;
-    if (call.ask.kind === "lock-ticket" || call.ask.kind === "lock-watch") {
-      return call.ask.waitMs + 2 * requestMs;
-    }
-    return 2 * requestMs;
+    const { ask } = call;
+    const isPoll = ask.kind === "lock-ticket" || ask.kind === "lock-watch";
+    return (isPoll ? ask.waitMs : (claimOf(call)?.waitMs ?? 0)) + this.#requestTimeoutMs;
   }
 }

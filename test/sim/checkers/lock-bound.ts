@@ -7,7 +7,7 @@
  * LOCK.SESSION RESUME must not return the id of a session that lost a bound lock while its client was
  * disconnected.
  */
-import type { NodeId } from "../../../src/base/ids.ts";
+import type { GroupId, LogIndex, NodeId } from "../../../src/base/ids.ts";
 import { FEATURES } from "../../../src/machine/feature-level.ts";
 import type { LockCall } from "../lock-history.ts";
 import { claimOf, grantsOf, isArray, keysOfClaim } from "../lock-history.ts";
@@ -40,8 +40,8 @@ export class LockBound implements Checker {
   #locks: readonly Bound[] = [];
   /** The session id of each connection that has requested one. */
   readonly #sessions = new Map<number, string>();
-  /** When each node was last declared lost. */
-  readonly #lostMs = new Map<NodeId, number>();
+  /** The newest log index of each group that any replica has applied. */
+  readonly #highest = new Map<GroupId, LogIndex>();
 
   /** `silenceMs` is the least time from a request until the loss of its node may end the lock, on a node's clock. */
   constructor(twins: () => readonly LockMachineTwin[], driftPpm: number, silenceMs: number) {
@@ -57,11 +57,17 @@ export class LockBound implements Checker {
     else if (step.kind === "told") this.#told(step.call);
     else if (step.kind === "closed") this.#closed(step.connection);
     else if (step.kind === "reset") this.#reset(step.connection);
-    else if (step.kind === "applied" && this.#locks.length > 0) this.#applied(step);
-    else if (step.kind === "applied") this.#noteLost(step);
+    else if (step.kind === "applied" && step.index > (this.#highest.get(step.group) ?? 0)) {
+      this.#highest.set(step.group, step.index);
+      if (this.#locks.length > 0) this.#applied(step);
+    }
   }
 
-  /** A request may end or shorten its client's holds. */
+  /**
+   * A request may end or shorten its client's holds.
+   *
+   * Allowed by locks.md: "the last to arrive decides whether the lock is bound."
+   */
   #asked(call: LockCall): void {
     const { ask, invokedMs } = call;
     const claim = claimOf(call);
@@ -84,15 +90,13 @@ export class LockBound implements Checker {
   }
 
   #told(call: LockCall): void {
-    const { ask, connection, node, outcome, reply, interrupted, invokedMs } = call;
+    const { ask, connection, node, outcome, reply, invokedMs } = call;
     if (ask.kind === "lock-session") {
       if (outcome === "answered") this.#toldOfSession(call, ask.resume);
       return;
     }
     const claim = claimOf(call);
-    if (claim?.kind !== "lock-acquire" || !claim.bind || interrupted) return;
-    // If the node was declared lost during the call, the hold may already have ended.
-    if ((this.#lostMs.get(node) ?? -1) >= invokedMs) return;
+    if (claim?.kind !== "lock-acquire" || !claim.bind) return;
     const { owner } = claim;
     // If an earlier unanswered request already took the lock, the owner keeps that request's lease.
     const remainingMs = isArray(reply) ? Number(reply[1]) : 0;
@@ -105,7 +109,7 @@ export class LockBound implements Checker {
       );
       for (const lock of before) this.#drop(lock);
       const session = this.#sessions.get(connection) ?? "";
-      const losableMs = invokedMs + this.#silenceMs * this.#slowest;
+      const losableMs = this.#losableMs(invokedMs);
       const lock: Bound = {
         ...{ key, owner, token, untilMs, losableMs },
         ...{ connection, node, session, isLost: false },
@@ -114,24 +118,26 @@ export class LockBound implements Checker {
     }
   }
 
-  #toldOfSession({ connection, node, reply, invokedMs }: LockCall, resumed: string | null): void {
+  #toldOfSession(call: LockCall, resumed: string | null): void {
+    const { connection, node, reply, invokedMs, returnedMs } = call;
     if (typeof reply === "string") this.#sessions.set(connection, reply);
     for (const lock of this.#locks) {
       if (lock.session !== resumed) continue;
-      // The session may have ended with its new node while the reply was on its way.
-      if (reply !== resumed || (this.#lostMs.get(node) ?? -1) >= invokedMs) {
+      // Allowed by locks.md: "If RESUME returns nil, treat all of the session's BIND locks as lost"
+      // Allowed by locks.md: "verify each lock with LOCK.CHECK", because a slow reply to RESUME confirms nothing.
+      if (reply !== resumed || returnedMs >= this.#losableMs(invokedMs)) {
         this.#drop(lock);
       } else if (lock.isLost) {
         throw new Violation(this.name, `session ${resumed} is resumed, but has lost ${lock.key}`);
       } else {
         lock.connection = connection;
         lock.node = node;
-        lock.losableMs = 0;
+        lock.losableMs = this.#losableMs(invokedMs);
       }
     }
   }
 
-  /** A closed connection loses its locks unless the client has a session id to resume. */
+  /** Allowed by locks.md: "After its last connection closes, a session survives for a grace period" */
   #closed(connection: number): void {
     for (const lock of this.#locks) {
       if (lock.connection !== connection) continue;
@@ -147,6 +153,7 @@ export class LockBound implements Checker {
 
   #applied(step: Extract<Step, { kind: "applied" }>): void {
     this.#noteLost(step);
+    // Allowed by locks.md: "LOCK.BREAK passes it to the next waiter by force."
     for (const operation of step.entry.operations) {
       if (operation.kind !== "lock-break") continue;
       for (const lock of this.#locks) if (lock.key === operation.key) this.#drop(lock);
@@ -170,10 +177,10 @@ export class LockBound implements Checker {
     }
   }
 
+  /** Allowed by locks.md: "If a node dies, its clients' sessions survive for --session-timeout (5 seconds) or until it restarts, plus the grace period." */
   #noteLost({ entry, nowMs }: Extract<Step, { kind: "applied" }>): void {
     for (const operation of entry.operations) {
       if (operation.kind !== "lock-node-lost") continue;
-      this.#lostMs.set(operation.node, nowMs);
       for (const lock of this.#locks) {
         if (lock.node === operation.node && nowMs >= lock.losableMs) this.#drop(lock);
       }
@@ -191,6 +198,10 @@ export class LockBound implements Checker {
 
   #drop(lock: Bound): void {
     this.#locks = this.#locks.filter((one) => one !== lock);
+  }
+
+  #losableMs(invokedMs: number): number {
+    return invokedMs + this.#silenceMs * this.#slowest;
   }
 
   #endMs(fromMs: number, ttlMs: number): number {

@@ -26,6 +26,8 @@ export class LockClosed implements Checker {
   onStep(step: Step): void {
     if (step.kind === "asked") {
       const { connection, ask } = step.call;
+      // Allowed by locks.md: "Until its session ends, a disconnected client that has called LOCK.SESSION keeps its
+      // queue positions"
       if (ask.kind === "lock-session") this.#resumable.add(connection);
     } else if (step.kind === "closed" && !this.#resumable.has(step.connection)) {
       this.#closed.set(`client:${step.connection}`, step.nowMs);
@@ -36,6 +38,7 @@ export class LockClosed implements Checker {
   look(nowMs: number, calmMs: number): void {
     for (const { claim, async } of this.#twins().flatMap(({ state }) => state.waiters)) {
       const closedMs = this.#closed.get(claim.address);
+      // Allowed by locks.md: "An ASYNC request without WAIT stays queued for up to 24 days."
       if (closedMs === undefined || async || closedMs < calmMs) continue;
       if (nowMs - closedMs <= PATIENCE_MS) continue;
       throw new Violation(

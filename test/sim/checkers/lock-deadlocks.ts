@@ -31,9 +31,17 @@ interface Edge {
 
 /** The tolerances of the deadlock check. */
 export interface DeadlockTerms {
-  /** How long a cycle may persist while there are no faults. */
+  /**
+   * How long a cycle may persist while there are no faults.
+   *
+   * Allowed by locks.md: "Deadlocks are found within a second"
+   */
   readonly patienceMs: Millis;
-  /** If two waiting times differ by less than this, either waiter may count as the younger. */
+  /**
+   * If two waiting times differ by less than this, either waiter may count as the younger.
+   *
+   * Allowed by locks.md: "Ages are approximate across groups and failovers, and the cycle may just have dissolved."
+   */
   readonly skewMs: Millis;
 }
 

@@ -36,6 +36,7 @@ export class LockOrder implements Checker {
     if (isError(reply) && reply.text.startsWith("STALE "))
       this.#tally.add("late requests rejected");
     // A node may end a wait with nil before the request has reached its group.
+    // Allowed by locks.md: "A waiting call also returns nil if its node pauses for longer than --session-timeout."
     const wasApplied = claimOf(call) === null ? !isError(reply) : grantsOf(call).length > 0;
     if (outcome !== "answered" || !wasApplied) return;
     if (isOvertaken) {

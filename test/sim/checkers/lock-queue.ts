@@ -26,7 +26,12 @@ import { countOn, putInto, takeOutOf } from "./twin-moves.ts";
 
 type Applied = Extract<Step, { kind: "applied" }>;
 
-/** These errors mean that the operation did not run in this entry, so they say nothing about the lock. */
+/**
+ * These errors mean that the operation did not run in this entry, so they say nothing about the lock.
+ *
+ * Allowed by guarantees.md: "A request over a limit is rejected"
+ * Allowed by guarantees.md: "The command may have run, or may run later."
+ */
 const NOT_NOW = /^(?:UNKNOWN|OOM|NOSCRIPT) /;
 
 /** A waiter was refused to break a deadlock. */
@@ -94,6 +99,7 @@ export class LockQueue implements Checker {
     let most = 0;
     for (const [group, { twin, appliedMs }] of this.#groups.entries()) {
       // A new leader's group time goes on from the last entry.
+      // Allowed by guarantees.md: "Leases do not count down while the cluster has no leader"
       const passedMs = Math.min(nowMs - appliedMs, ledForMs[group] ?? 0);
       most = Math.max(most, twin.nowMs + passedMs - (twin.nextDeadlineMs() ?? Infinity));
     }

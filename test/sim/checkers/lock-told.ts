@@ -4,8 +4,9 @@
  * in between: readers share, a writer is alone, and permits stay within the limit. A request sent after
  * another client received its grant must get a higher token.
  *
- * For locks bound to a session only the tokens are checked, because a session can end before its client finds
- * out.
+ * These clients send no LOCK.CHECK, so they rely on a bound lock only for one grace period after its grant.
+ *
+ * Allowed by locks.md: "An open connection does not prove that a bound lock is still held"
  */
 import type { LockMode } from "../../../src/machine/locks/lock-operation.ts";
 import type { LockCall } from "../lock-history.ts";
@@ -38,14 +39,20 @@ interface Asked {
 export class LockTold implements Checker {
   readonly name = "locks go together as clients are told, by time and token";
   readonly #slowest: number;
+  readonly #graceMs: number;
   readonly #holds = new Map<string, Hold[]>();
   readonly #asked = new Map<string, Asked>();
   readonly #brokenMs = new Map<string, number>();
   /** The grants received for each key, in increasing token order. */
   readonly #told = new Map<string, Told[]>();
 
-  /** `driftPpm` is how much slower the clients' clocks may run. */
-  constructor(driftPpm: number) {
+  /**
+   * `driftPpm` is how much slower the clients' clocks may run.
+   *
+   * Allowed by guarantees.md: "Monotonic clocks run at the right rate, within 0.1%"
+   */
+  constructor(driftPpm: number, graceMs: number) {
+    this.#graceMs = graceMs;
     this.#slowest = 1 - (2 * driftPpm) / 1_000_000;
   }
 
@@ -57,7 +64,11 @@ export class LockTold implements Checker {
     else if (step.kind === "told") this.#tell(step.call);
   }
 
-  /** Breaks are tracked when applied, because the request may have been sent long before the grant. */
+  /**
+   * Breaks are tracked when applied, because the request may have been sent long before the grant.
+   *
+   * Allowed by locks.md: "LOCK.BREAK passes it to the next waiter by force."
+   */
   #break({ entry, nowMs }: Extract<Step, { kind: "applied" }>): void {
     for (const operation of entry.operations) {
       if (operation.kind !== "lock-break") continue;
@@ -102,8 +113,11 @@ export class LockTold implements Checker {
     for (const { key, token } of grantsOf(call)) {
       const own = this.#askedBy(key, claim.owner);
       this.#judgeToken(call, { key, owner: claim.owner, token: BigInt(token) }, own);
-      const { untilMs } = own;
-      if (own.bound || untilMs <= call.returnedMs) continue;
+      // Allowed by locks.md: "Use BIND on all attempts or on none"
+      if (own.bound && !claim.bind) continue;
+      const sessionMs = claim.bind ? this.#endMs(call.returnedMs, this.#graceMs) : Infinity;
+      const untilMs = Math.min(own.untilMs, sessionMs);
+      if (untilMs <= call.returnedMs) continue;
       // The lock may have been broken while the reply was in flight.
       if ((this.#brokenMs.get(key) ?? -Infinity) >= call.invokedMs) continue;
       const { owner, mode, permits } = claim;

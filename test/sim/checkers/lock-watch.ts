@@ -8,9 +8,6 @@ import type { LockCall } from "../lock-history.ts";
 import type { Checker, Step } from "./checker.ts";
 import { Violation } from "./checker.ts";
 
-/** The share of a wait that has surely passed in true time, even on a node whose clock runs fast. */
-const WAITED_SHARE_MIN = 0.8;
-
 interface Change {
   readonly version: number;
   /** The true time at which the first replica applied the change. */
@@ -20,11 +17,18 @@ interface Change {
 export class LockWatch implements Checker {
   readonly name = "LOCK.WATCH misses no change";
   readonly #twins: () => readonly LockMachineTwin[];
+  /**
+   * The share of a wait that has surely passed in true time, even on a node whose clock runs fast.
+   *
+   * Allowed by guarantees.md: "Monotonic clocks run at the right rate, within 0.1%"
+   */
+  readonly #slowest: number;
   readonly #checkedIndex = new Map<GroupId, LogIndex>();
   readonly #holders = new Map<string, string>();
   readonly #changes = new Map<string, Change[]>();
 
-  constructor(twins: () => readonly LockMachineTwin[]) {
+  constructor(twins: () => readonly LockMachineTwin[], driftPpm: number) {
+    this.#slowest = 1 - (2 * driftPpm) / 1_000_000;
     this.#twins = twins;
   }
 
@@ -57,7 +61,7 @@ export class LockWatch implements Checker {
   #told({ ask, outcome, reply, interrupted, invokedMs, node }: LockCall): void {
     if (ask.kind !== "lock-watch" || outcome !== "answered" || reply !== null) return;
     const { key } = ask.operation;
-    const untilMs = invokedMs + (interrupted ? 0 : ask.waitMs * WAITED_SHARE_MIN);
+    const untilMs = invokedMs + (interrupted ? 0 : ask.waitMs * this.#slowest - 1);
     const missed = this.#changes.get(key)?.find(({ version }) => version > ask.version);
     if (missed === undefined || missed.appliedMs >= untilMs) return;
     throw new Violation(

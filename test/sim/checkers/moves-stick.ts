@@ -41,6 +41,8 @@ export class MovesStick implements Checker {
       this.#watched = mustStick ? { group, arrived: KeySlots.NONE } : null;
     }
     if (this.#watched === null) return;
+    // Allowed by scaling.md: "A slot stays in its old group if the target group lacks memory"
+    // Allowed by reference/commands.md: "Cancels a move."
     if (move.state === "cancelled" || move.reason !== "" || this.#watched.group >= map.openGroups) {
       this.#watched = null;
       return;

@@ -20,7 +20,11 @@ export const POLLED_KEY = "poll:0";
 /** The value that several of the clients use. */
 export const SHARED_VALUE = "shared";
 
-/** A slot move adds a millisecond to each deadline. */
+/**
+ * A slot move adds a millisecond to each deadline.
+ *
+ * Allowed by scaling.md: "They stop counting down while their slot is in transit, so a move never shortens them."
+ */
 const MOVES_MS = 10;
 
 type PlaceView = ReturnType<typeof viewOf>;
@@ -86,6 +90,7 @@ export class Places implements Checker {
     const turn = before.places.find(hasTurn)?.session;
     if (places.some(({ session, phase }) => session === turn && phase === "idle"))
       this.#tally.add("turns missed");
+    // Allowed by fair-queueing.md: "Any request may overtake the place, so it is listed last."
     const first = places.find(({ phase }) => phase !== "idle");
     // At an older feature level, polling clients are queued as ordinary waiters, which have no phase.
     if (holder !== null || first === undefined || first.phase === "null") return;

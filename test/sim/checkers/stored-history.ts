@@ -100,6 +100,7 @@ export class StoredHistory implements Checker {
         total.lost += stored.gaps.reduce((sum, { first, last }) => sum + last - first + 1, 0);
         return stored;
       });
+      // Allowed by history.md: "Every event is stored, or is counted in a gap."
       if (streams.some(({ gaps, start }) => gaps.length > 0 || start > 0)) continue;
       this.#judgePairs(streams.flatMap(({ events }) => events));
     }
@@ -177,7 +178,11 @@ function holds(machine: Machine, { db, key, token, owner, mode }: HistoryEvent):
   return text.includes(isUpgraded ? `["owner","${owner}"]` : `["token","${token}"]`);
 }
 
-/** Only the history has administrative actions, downgrades, repeated grants and the ends of suspended shared holds. */
+/**
+ * Only the history has administrative actions, downgrades, repeated grants and the ends of suspended shared holds.
+ *
+ * Allowed by locks.md: "No event is published when an owner re-enters or downgrades a lock with LOCK.ACQUIRE"
+ */
 function isUnpublished({ kind, mode, detail }: HistoryEvent): boolean {
   if (kind === "renewed") return detail !== "";
   return kind === "admin" || (mode === "shared" && ENDS.includes(kind));

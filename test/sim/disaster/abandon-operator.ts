@@ -131,6 +131,7 @@ export class AbandonOperator {
         );
       }
       // Faults may set most clocks wrong, but not by years.
+      // Allowed by guarantees.md: "an abandon cannot detect one on which most of them agree"
       const toleranceMs = this.#hasFaults ? 100 * DAY_MS : 300_000;
       const aheadMs = leadMs(floor, WALL_START_MS + events.nowMs);
       if (aheadMs > toleranceMs) {

@@ -94,6 +94,9 @@ export class Abandonment implements Disaster {
   /**
    * Tries to destroy the majority of one candidate group. Group 0 must keep its majority. The members must be settled,
    * because an operator who abandons a group that can still elect a leader is outside of what Paxlock guarantees.
+   *
+   * Allowed by backup.md: "a node that is only cut off is indistinguishable from a lost one, and may still serve
+   * clients"
    */
   #strike(candidates: readonly GroupId[]): boolean {
     const { cluster } = this;

@@ -71,6 +71,7 @@ export class LeaseClient {
     const keys = [...new Set([random.pick(DISASTER_KEYS), random.pick(DISASTER_KEYS)])];
     if (!swarm.moves || random.chance(3, 4)) keys.length = 1;
     // Without pings, a client cannot tell that a fault or a partition has ended its session.
+    // Allowed by locks.md: "An open connection does not prove that a bound lock is still held"
     const isCalm = swarm.faults.length === 0 && swarm.recovery !== "mishaps";
     const isBound = isCalm && random.chance(1, 4);
     const ttlMs = isBound ? 0 : random.pick([100, LEASE_MS_MAX, LEASE_MS_MAX]);
@@ -78,6 +79,7 @@ export class LeaseClient {
     if (isBound) terms.push("BIND");
     const askedMs = events.nowMs;
     this.#send(acquiring(keys, terms), (reply) => {
+      // Allowed by backup.md: "locks granted in between may have two owners"
       const isStopped = askedMs < this.#world.stoppedUntilMs;
       if (isStopped) this.#disconnect();
       if (isStopped || !Array.isArray(reply)) {
@@ -140,7 +142,11 @@ export class LeaseClient {
     });
   }
 
-  /** Returns the earliest true time at which a lease can end, given that the leader's clock may run fast. */
+  /**
+   * Returns the earliest true time at which a lease can end, given that the leader's clock may run fast.
+   *
+   * Allowed by guarantees.md: "Monotonic clocks run at the right rate, within 0.1%"
+   */
   #endOf(askedMs: number, ttlMs: number): number {
     return askedMs + ttlMs / (1 + this.#world.swarm.driftPpm / 1e6);
   }

@@ -203,6 +203,8 @@ export class Mishaps implements Disaster {
         const asked = network.handshakeOf(node.id)?.peers;
         witnesses = nodes.filter((other) => asked?.has(other.id) === true && canReport(other));
       },
+      // Allowed by guarantees.md: "A node with an outdated data directory reaches a peer that has seen its later
+      // state."
       mayLink: (peer) => {
         ignored ??= [...nodes.filter(({ id }) => id === peer), ...witnesses].find(canReport);
         if (ignored === undefined) cluster.tally.add("undetectable links prevented");

@@ -38,6 +38,8 @@ export class OldCluster {
         started: () => {
           isReachable = canTell() && network.handshakeOf(node.id)?.peers.has(TAKEN_ID) === true;
         },
+        // Allowed by backup.md: "An old node stops when it finds the new cluster at the address of a member that the
+        // copy lists."
         mayLink: () => isReachable,
       });
       cluster.boot(node);

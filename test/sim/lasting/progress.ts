@@ -90,6 +90,7 @@ export class Progress {
       const others = this.#probes.filter(
         (other) => other.node !== node && other.askedMs >= sinceMs && other.askedMs <= askedMs,
       );
+      // Allowed by monitoring.md: "Equally slow nodes are not degraded, nor is a slow node that the majority needs."
       if (others.some((other) => other.error !== null)) continue;
       throw new NotAlive(
         `a ready node serves: node ${node} is ready at ${askedMs} ms, and has failed since ${sinceMs} ms`,

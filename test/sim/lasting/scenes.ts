@@ -8,7 +8,11 @@ import type { Stage } from "./stage.ts";
 /** Three times the longest request without a fault: four messages, two disk writes and a relay interval. */
 const NEAR_NORMAL_MS = 30;
 
-/** The time that the cluster gets to work around a sick node, and the time for which it is then observed. */
+/**
+ * The time that the cluster gets to work around a sick node, and the time for which it is then observed.
+ *
+ * Allowed by monitoring.md: "A node that is degraded or repeatedly isolated hands over the leadership of its groups."
+ */
 const SETTLE_MS = 10_000;
 const OBSERVE_MS = 6_000;
 
@@ -55,6 +59,8 @@ function link(stage: Stage): void {
   stage.notes.push(`writers: ${writers.length}`);
   for (const writer of writers) stage.load(writer, loadKilobits / writers.length);
   // Requests that are queued on a leader's link may time out before the leadership has moved.
+  // Allowed by monitoring.md: "A node is degraded if, for three seconds, one of these measurements exceeds both its
+  // threshold and four times that of a majority of the nodes."
   if (stage.groups.some((group) => stage.leaderOf(group) === node)) stage.pass(2 * SETTLE_MS);
   expectHealthyMajority(stage, node, 2 * SETTLE_MS);
 }
@@ -122,6 +128,8 @@ function burst(stage: Stage): void {
     stage.write(stage.node(1), "b", Math.round((kilobits * burstMs) / 8 / entries));
     cluster.events.runUntil(cluster.events.nowUs + 10_000);
   }
+  // Allowed by reference/consistency.md: "A write that occupies the links for longer than the election timeout causes
+  // an election."
   if (entries === 1) {
     // No heartbeat can overtake an entry, so there is an election, whose promises carry the entry again.
     const settleMs = SETTLE_MS + 5 * burstMs;

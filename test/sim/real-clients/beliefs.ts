@@ -51,6 +51,7 @@ export class Beliefs {
       const token = belief.token();
       this.#beliefs.set(belief, token);
       // A break takes effect before its holder can know, so it excuses everything except a later upgrade.
+      // Allowed by locks.md: "LOCK.BREAK passes it to the next waiter by force."
       if (this.isBroken(key, token)) continue;
       if (this.isBroken(key, before)) {
         throw new Violation("an upgrade never follows a loss", `${describe(belief)} after a break`);

@@ -19,6 +19,11 @@ const LONG_TTL_MS = 600_000;
 
 /**
  * Expected errors: a rate limit, or a nested request whose outer hold has expired and fallen back to its shared hold.
+ *
+ * Allowed by typescript-client.md: "Retries until the time runs out, then throws RefusedError."
+ * Allowed by locks.md: "If an upgraded reader's exclusive lease expires before its shared lease, it becomes a reader
+ * again"
+ * Allowed by locks.md: "A shared holder cannot re-enter in EXCLUSIVE mode."
  */
 const EXPECTED_REFUSAL = /rejected: (QUOTA|ERR the owner shares the lock)/;
 
@@ -228,11 +233,10 @@ export class Program {
       else if (!(thrown instanceof PaxlockError)) throw thrown;
       const isRefused = thrown instanceof RefusedError && !EXPECTED_REFUSAL.test(thrown.message);
       // A short wait or release may end in the middle of a restart.
+      // Allowed by guarantees.md: "Requests wait up to --request-timeout (5 seconds) while the followers elect a new
+      // leader."
       const mustSucceed = scenario.theme === "restarts" && doing.includes('"waitMs":null');
-      if (
-        (isRefused && scenario.isNumbered) ||
-        (mustSucceed && thrown instanceof UnavailableError)
-      ) {
+      if (isRefused || (mustSucceed && thrown instanceof UnavailableError)) {
         throw new Violation("a request fails only for a reason", `${doing}: ${String(thrown)}`);
       }
       return null;

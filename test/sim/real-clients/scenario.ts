@@ -22,7 +22,12 @@ export interface Scenario {
   readonly theme: "all" | "restarts" | "prompt" | "gateways";
   /** False if the cluster is held at a feature level without numbered requests. */
   readonly isNumbered: boolean;
-  /** True if an old request cannot undo a newer one. Otherwise programs never change a hold or reuse an owner. */
+  /**
+   * True if an old request cannot undo a newer one. Otherwise programs never change a hold or reuse an owner.
+   *
+   * Allowed by upgrading.md: "A delayed request can then shorten a lease that renew() has extended, undo an upgrade(),
+   * free a lock that its owner has acquired again, or keep a lock until its lease expires."
+   */
   readonly isOrdered: boolean;
   readonly isTenant: boolean;
   /** True if programs set `maxHoldMs` on some locks. */

@@ -97,7 +97,11 @@ export class Workload {
     return isCached ? { ...operation, body: null } : operation;
   }
 
-  /** The checks that hold even if a disaster has lost acknowledged writes. */
+  /**
+   * The checks that hold even if a disaster has lost acknowledged writes.
+   *
+   * Allowed by backup.md: "Recent writes may be lost"
+   */
   checkRepeats(inspect: Inspect): void {
     for (const command of this.commands) {
       if (command.operation.kind === "get") continue;
@@ -225,6 +229,7 @@ function checkWrites({ key, writes, isOrdered }: Log, tokens: readonly string[])
     lengths.set(token, length);
     const command = writes.get(token)?.command;
     // A command with an unknown outcome may take effect at any later time.
+    // Allowed by guarantees.md: "The command may have run, or may run later."
     if (!isOrdered || command?.outcome !== "done") continue;
     if (command.offset < offset) fail(IN_ORDER, `it ran after a later write to ${key}`, command);
     offset = command.offset;
@@ -249,7 +254,7 @@ function checkReads({ key, reads, writes }: Log, tokens: readonly string[]): voi
     }
     const isLater = (token: string): boolean =>
       (writes.get(token)?.command.offset ?? 0) > command.offset;
-    if (command.isResent && seen.some(isLater)) fail(IN_ORDER, "it saw a later write", command);
+    if (seen.some(isLater)) fail(IN_ORDER, "it saw a later write", command);
   }
 }
 
