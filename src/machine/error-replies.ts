@@ -416,7 +416,7 @@ export const HOLDER_AWAY = errorReply(
     "again when the session has ended",
 );
 
-/** The reply to LOCK.CHECK and LOCK.TICKET for a bound hold that may end within the grace period [L19]. */
+/** The reply to LOCK.CHECK, LOCK.RENEW and LOCK.TICKET for a bound hold that may end within the grace period [L19]. */
 export const HOLD_ENDING = errorReply(
   "TRYAGAIN the lock is bound to a disconnected session, and ends unless that session is resumed in time",
 );

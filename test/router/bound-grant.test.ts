@@ -119,6 +119,29 @@ suite("router/bound-grant", (test) => {
     assert.is(textOf(check(world, leader, answer.told)), HOLD_ENDING.text);
   });
 
+  test("[L19] LOCK.RENEW fails while the session is disconnected, from the feature level on", () => {
+    for (const [options, expected] of [
+      [{}, /^TRYAGAIN the lock is bound/],
+      [held, /^\["\d+",5000\]$/],
+    ] as const) {
+      const { world, leader, client } = start(options);
+      world.answered(client.ask(acquire("0k", "first", BOUND)));
+      client.close();
+      world.pass(100);
+
+      const renewal = {
+        kind: "lock-renew",
+        db: 0,
+        key: "0k",
+        owner: "first",
+        ttlMs: 5_000,
+        token: "",
+      } as const;
+
+      assert.match(textOf(world.answered(leader.write(0, renewal))), expected);
+    }
+  });
+
   test("[L19] LOCK.CHECK succeeds while one of the hold's sessions is connected", () => {
     const { world, leader, client, rival } = start();
     world.answered(rival.ask(acquire("0k", "first", BOUND)));

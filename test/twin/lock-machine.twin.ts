@@ -1031,6 +1031,7 @@ export class LockMachineTwin {
     if (key === undefined || holder === undefined) return null;
     if (ttlMs === 0 && !holder.boundWhenConfirmed) return REFUSED;
     if (this.#isTooLong({ db, ttlMs }, name)) return OVER_MAX_TTL;
+    if (this.#isEnding(holder)) return HOLD_ENDING;
     const ends = [holder.deadlineMs, this.#leaseEnd({ db, ttlMs }, name)] as const;
     // Renewing one of several reentrant holds must not shorten the lease that the others rely on.
     if (holder.holds === 1) holder.deadlineMs = ends[1];

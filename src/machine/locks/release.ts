@@ -3,7 +3,7 @@ import type { Reply } from "../../base/reply.ts";
 import { holderSteps } from "../keyspace/command-steps.ts";
 import { OK } from "../../base/reply.ts";
 import { LOCK_RECORD_OVERHEAD_BYTES } from "../../base/limits.ts";
-import { ENDLESS_RENEWAL, leaseTooLong, WRONG_TYPE } from "../error-replies.ts";
+import { ENDLESS_RENEWAL, HOLD_ENDING, leaseTooLong, WRONG_TYPE } from "../error-replies.ts";
 import type { Hash } from "../keyspace/hash.ts";
 import type { Item } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
@@ -39,6 +39,7 @@ import { areDefaults, inOrder, lockOf } from "./lock-facts.ts";
 import { NO_OPTIONS, Place } from "./lock-records.ts";
 import { isNxRequest } from "./polling/nx-request.ts";
 import { endAttempt } from "./polling/places.ts";
+import { isHoldEnding } from "./sessions.ts";
 
 /** Releases a grant, whatever its hold count. */
 export function releaseGrant(keyspace: Keyspace, { item, holder }: Grant): void {
@@ -76,6 +77,7 @@ export function renew(keyspace: Keyspace, operation: LockRenewOperation): Reply 
   if (exceedsMaxTtl(lock, ttlMs)) return leaseTooLong(ttlMs, lock?.options.maxTtlMs ?? 0);
   const error = checkTenantLease(keyspace, operation);
   if (error !== null) return error;
+  if (isHoldEnding(keyspace, holder)) return HOLD_ENDING;
   const wanted = keyspace.locks.leaseEnd(lock, ttlMs);
   const before = deadlineOfGrant(grant);
   // With several reentrant holds, a renewal must not shorten the lease that the others rely on.

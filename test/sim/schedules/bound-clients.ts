@@ -184,15 +184,21 @@ export class BoundClients implements Workload {
       yield* this.#stage.sleep(CHECK_MS);
   }
 
-  /** Checks as a connection pool does, whose connection has nothing to do with the session. */
+  /** Checks and renews in turn as a connection pool does, whose connection has nothing to do with the session. */
   *#checkElsewhere({ lock, token }: Hold): Program {
     const stage = this.#stage;
     let connection = stage.fleet.connect(stage.node("third node").id);
+    const commands = [
+      `LOCK.CHECK ${lock.key} ${token}`,
+      `LOCK.RENEW ${lock.key} own 0 TOKEN ${token}`,
+    ];
     for (; !lock.wasTaken; yield* stage.sleep(CHECK_MS)) {
       if (connection.isClosed) connection = stage.fleet.connect(stage.node("third node").id);
       const sentMs = stage.nowMs;
-      const reply = yield* stage.call(connection, `LOCK.CHECK ${lock.key} ${token}`);
-      if (reply === 1) lock.relyForGrace(token, sentMs, "it sent a successful check elsewhere");
+      const [command = ""] = commands.reverse();
+      const reply = yield* stage.call(connection, command);
+      if (reply === 1 || Array.isArray(reply))
+        lock.relyForGrace(token, sentMs, `it sent ${command} elsewhere`);
     }
   }
 

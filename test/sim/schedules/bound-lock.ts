@@ -39,8 +39,8 @@ export class BoundLock {
   }
 
   /**
-   * Promised by locks.md: "If LOCK.CHECK returns 1, on any connection, the lock's session lasts for at least one grace
-   * period after you sent the command."
+   * Promised by locks.md: "If LOCK.CHECK or LOCK.RENEW succeeds, on any connection, the lock's session lasts for at
+   * least one grace period after you sent the command."
    *
    * Promised by locks.md: "A node confirms a late grant of a bound lock before it delivers it."
    */
