@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import { Prng } from "../../src/base/prng.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { OK } from "../../src/base/reply.ts";
-import { HELD_ELSEWHERE, STATE_TOO_LARGE } from "../../src/machine/error-replies.ts";
+import { HELD_ELSEWHERE, STATE_TOO_LARGE, WRONG_TYPE } from "../../src/machine/error-replies.ts";
 import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
 import type { LockAcquireOperation } from "../../src/machine/locks/lock-operation.ts";
 import { QUEUED } from "../../src/machine/results.ts";
@@ -13,7 +13,7 @@ import { newEngine, shaOf } from "../script/script-fixture.ts";
 import { eventsOf } from "../support/events.ts";
 import { suite } from "../support/suite.ts";
 import { commandOf, CommandRig } from "./locks/command-rig.ts";
-import { askingAll, field, SHARED, WAIT, withOptions } from "./locks/lock-rig.ts";
+import { askingAll, field, permits, SHARED, WAIT, withOptions } from "./locks/lock-rig.ts";
 import { Disk, localEntry } from "./machine-fixture.ts";
 
 const LEASE_MS = 1_000;
@@ -354,6 +354,46 @@ suite("machine/port-exclusion", (test) => {
     assert.equal(rig.answers(), ["of bob: granted"]);
     rig.ask(3, "carol", WAIT);
     rig.apply({ kind: "flush", db: 0 });
+    assert.equal(rig.answers(), ["of carol: granted"]);
+  });
+
+  for (const stray of ["a vote that has outlasted its lock", "a string without a TTL"]) {
+    test(`${stray} is not a hold for LOCK.ACQUIRE or LOCK.RENEW [V7]`, () => {
+      const rig = new Ports(0);
+      rig.vote("alice", 1, 2, 3);
+      assert.ok(Array.isArray(rig.ask(3, "alice")), "a vote of the lock is a hold");
+      rig.unlock("alice", 1, 2);
+      if (stray.endsWith("TTL")) rig.at([3], "persist k");
+      assert.equal(rig.vote("bob", MAIN), [OK]);
+
+      for (const more of [{}, SHARED, { reentrant: true }])
+        assert.is(rig.ask(3, "alice", more), WRONG_TYPE);
+      assert.is(rig.apply(askingAll(["j", "k"], "alice", { db: dbOf(3) })), WRONG_TYPE);
+      assert.equal(rig.at([3], "lock.renew k alice 1000"), [null]);
+      assert.equal(rig.at([3], "lock.release k alice"), [1]);
+    });
+  }
+
+  test("a waiter is not granted a string without a TTL that has its owner's name [V7]", () => {
+    const rig = new Ports(0);
+    rig.vote("bob", MAIN);
+    rig.ask(1, "alice", WAIT);
+    rig.at([1], "set k alice");
+    rig.unlock("bob", MAIN);
+
+    assert.equal(rig.answers(), [`of alice: ${WRONG_TYPE.text}`]);
+  });
+
+  test("a semaphore does not get its limit again on each Redlock port [V7]", () => {
+    const rig = new Ports(0);
+    const permit = permits(1, 2);
+    const isGranted = (port: number, owner: string): boolean =>
+      Array.isArray(rig.ask(port, owner, permit));
+
+    assert.equal([isGranted(1, "alice"), isGranted(1, "bob")], [true, true]);
+    assert.equal([isGranted(2, "alice"), isGranted(2, "carol")], [true, false]);
+    assert.is(rig.ask(2, "carol", { ...permit, ...WAIT }), QUEUED);
+    for (const owner of ["alice", "bob"]) rig.at([1], `lock.release k ${owner}`);
     assert.equal(rig.answers(), ["of carol: granted"]);
   });
 

@@ -64,8 +64,24 @@ export function isHeldElsewhere(state: PortState, { db, key }: Name, claim?: Cla
 }
 
 function isSameClaim(item: Item, claim: Claim | undefined): boolean {
-  const mode = lockOf(item)?.mode ?? "exclusive";
-  return mode === claim?.mode && (mode !== "exclusive" || item.value === claim.owner);
+  const lock = lockOf(item);
+  const mode = lock?.mode ?? "exclusive";
+  if (mode !== claim?.mode) return false;
+  // Each port counts only its own permits, so a semaphore spreads to another port only with one of its holders.
+  if (mode === "permits") return lock?.sharedHolders?.has(claim.owner) === true;
+  return mode === "shared" || item.value === claim.owner;
+}
+
+/**
+ * True for a string on a Redlock port that does not hold its name: it has no lease, or is a vote without its lock.
+ * LOCK.ACQUIRE must not report it as its owner's hold [V7].
+ */
+export function isStrayString(keyspace: Voting, item: Item | null): boolean {
+  if (item === null || !isRedlockDatabase(item.db) || keyspace.level < FEATURES.firstVote)
+    return false;
+  if (isPortLock(item)) return false;
+  keyspace.votes.settle();
+  return !isVote(item) || keyspace.lookup(REDLOCK_LOCKS_DATABASE, item.key)?.value !== item.value;
 }
 
 /** Checks a write that leaves a string with a lease. `item` is the key's present item. */

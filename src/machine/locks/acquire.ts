@@ -22,6 +22,7 @@ import {
 } from "../error-replies.ts";
 import { FEATURES } from "../feature-level.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
+import { isStrayString } from "../keyspace/port-exclusion.ts";
 import { isTenantDatabase } from "../namespace.ts";
 import { QUEUED } from "../results.ts";
 import { reentryError } from "./reentry.ts";
@@ -81,6 +82,7 @@ function tryAcquire(keyspace: Keyspace, operation: LockAcquireOperation): Reply 
   if (item !== null && item.content !== null) return WRONG_TYPE;
   const lock = keyspace.locks.find(db, key);
   const own = grantOf(item, lock, owner);
+  if (own !== null && isStrayString(keyspace, item)) return WRONG_TYPE;
   const held = item === null ? null : (lock?.mode ?? "exclusive");
   // An exclusive holder may request the lock in shared mode. That counts as another hold, and the lock stays exclusive.
   const staysExclusive =
@@ -182,6 +184,7 @@ function tryAcquireAll(keyspace: Keyspace, operation: LockAcquireAllOperation): 
     if (item !== null && item.content !== null) return WRONG_TYPE;
     const lock = keyspace.locks.find(db, key);
     const own = grantOf(item, lock, owner);
+    if (own !== null && isStrayString(keyspace, item)) return WRONG_TYPE;
     const present = item === null ? null : (lock?.mode ?? "exclusive");
     const isOwn = own !== null && present === mode;
     const error =

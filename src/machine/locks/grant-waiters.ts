@@ -14,9 +14,10 @@
 import { assert, present } from "../../base/assert.ts";
 import { keySlot } from "../../base/key-slots.ts";
 import type { ErrorReply } from "../../base/reply.ts";
-import { PERMITS_ABOVE_LIMIT } from "../error-replies.ts";
+import { PERMITS_ABOVE_LIMIT, WRONG_TYPE } from "../error-replies.ts";
 import { FEATURES } from "../feature-level.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
+import { isStrayString } from "../keyspace/port-exclusion.ts";
 import { reentryError } from "./reentry.ts";
 import {
   fits,
@@ -182,7 +183,11 @@ function grant(keyspace: Keyspace, waiter: Waiter): void {
     // Memory was reserved when the request was queued, but the limit on the number of keys must still be checked.
     const noRoom = keyspace.limits.checkKeyCount(db, key);
     const own = grantOf(keyspace.lookup(db, key), lock, owner);
-    const error = noRoom ?? (own === null ? null : reentryError(keyspace, own, waiter));
+    let error = noRoom;
+    if (own !== null)
+      error ??= isStrayString(keyspace, own.item)
+        ? WRONG_TYPE
+        : reentryError(keyspace, own, waiter);
     if (error === null) continue;
     endWaitUngranted(keyspace, waiter, error, noRoom === null ? "cancelled" : "lost");
     return;

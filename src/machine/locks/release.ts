@@ -7,6 +7,7 @@ import { ENDLESS_RENEWAL, HOLD_ENDING, leaseTooLong, WRONG_TYPE } from "../error
 import type { Hash } from "../keyspace/hash.ts";
 import type { Item } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
+import { isStrayString } from "../keyspace/port-exclusion.ts";
 import { confirmIfProvisional } from "../legacy/confirm.ts";
 import type { Operation, OperationOf } from "../operation.ts";
 import type { CollectionHold } from "./libraries/collection-hold.ts";
@@ -70,7 +71,7 @@ export function release(keyspace: Keyspace, operation: LockReleaseOperation): Re
 export function renew(keyspace: Keyspace, operation: LockRenewOperation): Reply {
   const { ttlMs } = operation;
   const grant = findGrant(keyspace, operation);
-  if (grant === null) return null;
+  if (grant === null || isStrayString(keyspace, grant.item)) return null;
   const { item, holder } = grant;
   const lock = lockOf(item);
   if (ttlMs === 0 && holder?.bind !== true) return ENDLESS_RENEWAL;
