@@ -172,6 +172,15 @@ suite("machine/port-exclusion", (test) => {
     assert.is(leftMs, LEASE_MS, "a script that finds the name taken learns how long to wait");
   });
 
+  test("a script that waits for the lease, as Redisson does, tries again within a second", async () => {
+    const rig = new Ports(0, { scripts: await newEngine() });
+    rig.at([1], "set voted alice px 30000");
+    rig.ask(1, "alice", { ttlMs: 0, bind: true });
+
+    for (const key of ["voted", "k"])
+      assert.is(rig.lua("return redis.call('pttl', KEYS[1])", [key]), 1_000, key);
+  });
+
   for (const lines of [["set k bob"], ["hset k bob 1", "pexpire k 1000"], ["zadd k 1 bob"]]) {
     test(`no vote is cast after ${lines[0]} in database 0`, async () => {
       const rig = new Ports(0, { scripts: await newEngine() });

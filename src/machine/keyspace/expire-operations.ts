@@ -123,16 +123,18 @@ export function timeToLive(keyspace: Keyspace, operation: TimeToLiveOperation): 
   return operation.unit === "ms" ? resultMs : Math.floor((resultMs + 500) / 1000);
 }
 
+const HIDDEN_LEASE_MS_MAX: Millis = 1_000;
+
 /**
- * A script in database 0 sees a name that Redlock votes hold as existing, so it gets that lock's lease too. Redisson
- * would otherwise wait for a message that never comes.
+ * A script in database 0 sees a name that a Redlock port holds as existing, so it gets a lease too. Redisson sleeps
+ * for that time, and no message tells it of the release, so the lease is short.
  */
 function hiddenLeaseOf(keyspace: Keyspace, operation: TimeToLiveOperation): number | null {
   const { db, key, unit, absolute } = operation;
   if (db !== 0 || absolute || !keyspace.inScript || !keyspace.isHeldElsewhere(db, key)) return null;
   const lock = keyspace.database(REDLOCK_LOCKS_DATABASE).get(key);
-  if (lock === undefined) return null;
-  const leftMs = remainingMs(keyspace, lock.deadlineMs);
+  const leaseMs = lock === undefined ? Infinity : remainingMs(keyspace, lock.deadlineMs);
+  const leftMs = Math.min(leaseMs, HIDDEN_LEASE_MS_MAX);
   return unit === "ms" ? leftMs : Math.ceil(leftMs / 1000);
 }
 
