@@ -613,6 +613,16 @@ export class FrameSplitter {
     this.#bytesMax = bytesMax;
   }
 
+  /** The memory for an incomplete frame. */
+  get memoryBytes(): number {
+    return this.#partial?.buffer().length ?? 0;
+  }
+
+  /** Drops an incomplete frame. */
+  discard(): void {
+    this.#partial = null;
+  }
+
   /**
    * Passes each body that `chunk` completes to `received`, which returns false to stop. A body may be a view into
    * `chunk`, but the splitter keeps no reference to it. Returns false if it was stopped, or at an oversized frame.

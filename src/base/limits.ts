@@ -1202,6 +1202,25 @@ export const CLIENTS_HELD_INPUT_BYTES_MAX = 128 * 1024 * 1024;
 /** The buffered input of clients that are not reading may use at most the node's memory divided by this number. */
 export const HELD_INPUT_PARTS = 8;
 
+/**
+ * Buffers of all connections and links that have not logged in. At the limit, those that have buffered for longest are
+ * closed. On small nodes, the limit is a sixteenth of the heap.
+ *
+ * See {@link ANONYMOUS_HEAP_PARTS}.
+ */
+export const ANONYMOUS_BYTES_MAX = 128 * 1024 * 1024;
+
+/** The buffers of clients that have not logged in may use at most the heap divided by this number. */
+export const ANONYMOUS_HEAP_PARTS = 16;
+
+/**
+ * Heap that a node needs for each connection or link that has not logged in. Beyond that number, a new connection
+ * replaces the oldest of them, as at `maxclients`.
+ *
+ * Each takes about 8 KB without its buffers, so together they take at most an eighth of the heap.
+ */
+export const ANONYMOUS_CLIENT_HEAP_BYTES = 64 * 1024;
+
 /** The longest V8 string, 2^29 - 24 characters. A longer argument could not be stored. */
 export const STRING_BYTES_MAX = 2 ** 29 - 24;
 

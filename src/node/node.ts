@@ -70,7 +70,7 @@ export async function startNode(
     settings,
     warn: (text, address) => log.warn({ address }, text),
     tickMs: configuration.tickMs,
-    memoryBytes: memory.memoryBytes,
+    ...memory,
     busyMs: eventLoopBusyMs,
   });
   checkDirectory(configuration);

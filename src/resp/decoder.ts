@@ -72,6 +72,9 @@ const PIECE_BYTES = 1024 * 1024;
 /** The argument array is preallocated only up to this length. */
 const ARGUMENTS_ALLOCATED_MAX = 32;
 
+/** The memory overhead of one buffered chunk. */
+export const CHUNK_OVERHEAD_BYTES = 256;
+
 const CARRY_BYTES_MIN = 256;
 
 /** The placeholder between requests. It must not be modified. */
@@ -136,6 +139,12 @@ export class RequestDecoder {
     return this.#earlierBytes + (this.#chunk.length - this.#start) + this.#queuedBytes;
   }
 
+  /** An upper estimate of the memory for the buffered bytes. The current chunk also exists as a string. */
+  get memoryBytes(): number {
+    const current = this.#earlierBytes + this.#carry.length + 2 * this.#chunk.length;
+    return current + this.#queuedBytes + this.#queue.length * CHUNK_OVERHEAD_BYTES;
+  }
+
   /**
    * Adds received bytes. The decoder does not copy `chunk`, so the caller must not modify it until {@link next} has
    * returned null or {@link detach} was called.
@@ -174,6 +183,21 @@ export class RequestDecoder {
     } else if (queue.length > 0 && queue.at(-1) === chunk) queue[queue.length - 1] = copyOf(chunk);
   }
 
+  /** Drops all buffered input. */
+  discard(): void {
+    this.#expect = "request";
+    this.#chunk = EMPTY;
+    this.#text = "";
+    this.#at = 0;
+    this.#start = 0;
+    this.#earlierBytes = 0;
+    this.#queue = [];
+    this.#queueHead = 0;
+    this.#queuedBytes = 0;
+    this.#args = NO_ARGUMENTS;
+    this.#dropCarry();
+  }
+
   #enqueue(chunk: LatinBuffer): void {
     if (this.#chunk.length === 0) {
       this.#chunk = chunk;
@@ -198,6 +222,7 @@ export class RequestDecoder {
       }
       return false;
     }
+    this.#queue[this.#queueHead] = EMPTY;
     this.#queueHead += 1;
     this.#queuedBytes -= following.length;
     this.#chunk = following;
@@ -218,16 +243,7 @@ export class RequestDecoder {
   /** Ends the stream with a protocol error. Returns null, so that callers can return its result. */
   #fail(problem: string): null {
     this.#error = `ERR Protocol error: ${problem}`;
-    this.#chunk = EMPTY;
-    this.#text = "";
-    this.#at = 0;
-    this.#start = 0;
-    this.#earlierBytes = 0;
-    this.#queue = [];
-    this.#queueHead = 0;
-    this.#queuedBytes = 0;
-    this.#args = NO_ARGUMENTS;
-    this.#dropCarry();
+    this.discard();
     return null;
   }
 

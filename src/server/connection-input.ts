@@ -9,7 +9,9 @@ import { CONNECTION_INPUT_BYTES_MAX } from "../base/limits.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import { errorReply } from "../base/reply.ts";
 import type { RequestDecoder } from "../resp/decoder.ts";
+import { CHUNK_OVERHEAD_BYTES } from "../resp/decoder.ts";
 import { readDirectly } from "../transport/direct-io.ts";
+import { ANONYMOUS_FREE_BYTES } from "./anonymous-memory.ts";
 import type { ConnectionLifecycle } from "./connection-lifecycle.ts";
 import type { ConnectionOutput, OutputOwner } from "./connection-output.ts";
 import { OUTPUT_PAUSE_BYTES } from "./connection-output.ts";
@@ -25,9 +27,6 @@ const PIPELINE_MAX = 10_000;
 
 /** A connection stops reading its socket once this many bytes are buffered behind a blocked command. */
 const BLOCKED_INPUT_BYTES_MAX = 1024 * 1024;
-
-/** The memory overhead of one buffered input chunk. */
-const CHUNK_OVERHEAD_BYTES = 256;
 
 /**
  * The reasons why a connection's commands wait, as bits of {@link ConnectionInput.pausedBy}. Several can apply at once.
@@ -88,6 +87,7 @@ interface InputOwner extends OutputOwner {
   onAccessChanged: (() => void) | null;
   reply(reply: Reply, args: readonly string[]): void;
   parsingFailed(thrown: unknown): void;
+  reportMemory(): void;
   flush(): void;
   closeIfOverLimit(): boolean;
 }
@@ -145,6 +145,7 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     readDirectly(socket, (chunk, isBorrowed) => {
       this.#received(chunk);
       if (isBorrowed === true) this.#decoder.detach(chunk);
+      owner.reportMemory();
     });
     socket.on("end", () => this.#clientEnded());
     // A connection reset by the client is a normal disconnect. The "close" event follows.
@@ -161,6 +162,11 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
   /** The input that follows the last decoded command. */
   get unparsedBytes(): number {
     return this.#decoder.bufferedBytes;
+  }
+
+  /** The memory for the commands that have not started. */
+  get memoryBytes(): number {
+    return this.#decoder.memoryBytes + (this.#postponed === null ? 0 : this.commandBytes);
   }
 
   get isReadFirst(): boolean {
@@ -285,6 +291,7 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     this.#countQueued(0);
     this.window.close();
     this.#host.intake.leave(this);
+    this.#decoder.discard();
     this.dropPostponed();
     const blocker = this.blocker;
     this.unblock();
@@ -339,7 +346,9 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     this.#decoder.feed(chunk);
     if (this.#yieldsToInput) this.blocker?.interrupt(null);
     if ((this.pausedBy & PAUSE.backPressure) === 0) {
-      const isFull = this.#decoder.bufferedBytes >= BLOCKED_INPUT_BYTES_MAX;
+      // A delayed login would make the pipeline behind it count as `AnonymousMemory`.
+      const bytesMax = this.#owner.isLoggedIn ? BLOCKED_INPUT_BYTES_MAX : ANONYMOUS_FREE_BYTES / 2;
+      const isFull = this.#decoder.bufferedBytes >= bytesMax;
       if (isFull || !this.#host.intake.postpones(this)) this.#run();
       return;
     }

@@ -21,6 +21,8 @@ import type { RequestDecoder } from "../resp/decoder.ts";
 import { replyBytes } from "../resp/reply-size.ts";
 import { REPLY_FAILED, WAIT_STOPPED } from "../group/error-replies.ts";
 import type { RequestTrace } from "../group/request-trace.ts";
+import type { AnonymousClient, AnonymousMemory } from "./anonymous-memory.ts";
+import { UNSENT_WEIGHT } from "./anonymous-memory.ts";
 import type { Blocker, InputHost } from "./connection-input.ts";
 import { ConnectionInput, PAUSE } from "./connection-input.ts";
 import { ConnectionLifecycle } from "./connection-lifecycle.ts";
@@ -42,6 +44,7 @@ const NO_ARGUMENTS: readonly string[] = [];
 /** The part of the server that a connection uses. */
 export interface ConnectionHost extends InputHost<Connection>, OutputHost<Connection> {
   readonly slowLog: SlowLog;
+  readonly anonymous: AnonymousMemory;
   wallSeconds(): number;
   /** Reports that a command has waited for longer than {@link RATE_BURST_MS} without blocking. */
   paused(ms: number): void;
@@ -52,7 +55,7 @@ export interface ConnectionHost extends InputHost<Connection>, OutputHost<Connec
   closed(connection: Connection): void;
 }
 
-export class Connection implements ReplyOwner, Subscriber {
+export class Connection implements ReplyOwner, Subscriber, AnonymousClient {
   readonly lane = new Lane();
   readonly session: ClientSession;
   readonly trace: RequestTrace | null;
@@ -112,8 +115,11 @@ export class Connection implements ReplyOwner, Subscriber {
       this.input.resume();
       if (this.lifecycle.isEnding) this.#output.wantFlush();
     });
+    // Only the socket of a stream has this event: it keeps the input that arrives during a pause.
+    socket.on("held", () => this.reportMemory());
     socket.on("close", () => {
       this.lifecycle.markClosed();
+      this.#host.anonymous.forget(this);
       this.#host.closed(this);
     });
   }
@@ -121,6 +127,23 @@ export class Connection implements ReplyOwner, Subscriber {
   /** True if the client has authenticated, or does not need to. */
   get isLoggedIn(): boolean {
     return this.session.authenticated || !this.#host.needsPassword();
+  }
+
+  get address(): string {
+    return this.session.address;
+  }
+
+  get anonymousBytes(): number {
+    if (this.isLoggedIn || this.lifecycle.isClosed) return 0;
+    const { queue, writer } = this.#output;
+    const output = queue.replyBytes + writer.length + UNSENT_WEIGHT * this.#socket.writableLength;
+    const input = this.input.memoryBytes + queue.requestBytes;
+    return input + output + (this.stream?.socket.memoryBytes ?? 0);
+  }
+
+  /** Call this after the buffers may have grown. It may close this or another client that has not logged in. */
+  reportMemory(): void {
+    if (!this.session.authenticated) this.#host.anonymous.update(this);
   }
 
   /** Commands read whose replies have not been written yet. */
@@ -436,7 +459,8 @@ export class Connection implements ReplyOwner, Subscriber {
   closeIfOverLimit(): boolean {
     const isOver = this.#output.isOverLimit(this.isSubscribed, this.input.heldBytes);
     if (isOver) this.cutOff();
-    return isOver;
+    else this.reportMemory();
+    return isOver || this.lifecycle.isClosed;
   }
 
   /** Disconnects a client that is not reading its replies. */

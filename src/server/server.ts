@@ -6,6 +6,9 @@ import { createServer as createTlsServer } from "node:tls";
 import { formatEndpoint, isLoopback } from "../base/address.ts";
 import type { Millis, NodeId } from "../base/ids.ts";
 import {
+  ANONYMOUS_BYTES_MAX,
+  ANONYMOUS_CLIENT_HEAP_BYTES,
+  ANONYMOUS_HEAP_PARTS,
   CLIENTS_HELD_INPUT_BYTES_MAX,
   CLIENTS_REPLY_BYTES_MAX,
   DATABASES,
@@ -26,6 +29,7 @@ import type { UsersState } from "../commands/access/unconfirmed-users.ts";
 import type { UserRecord } from "../machine/users.ts";
 import { defaultDecoderLimits, RequestDecoder } from "../resp/decoder.ts";
 import type { RequestTrace } from "../group/request-trace.ts";
+import { AnonymousMemory } from "./anonymous-memory.ts";
 import { ClientPause } from "./client-pause.ts";
 import { ClientQuota } from "./tenants/client-quota.ts";
 import type { OutputLimits } from "./connection-output.ts";
@@ -54,6 +58,9 @@ const IDLE_SWEEP_MS = 1_000;
 
 /** After this many ticks without a reply, a client may have given up and moved to another node. */
 const PATIENCE_TICKS = 4;
+
+const ANONYMOUS_WARNING =
+  "closed a connection that had not logged in, because such connections have reached their memory limit";
 
 const NO_LIMITS: OutputLimits = { outputBytesMax: 0, outputSoftBytesMax: 0, outputSoftSeconds: 0 };
 
@@ -122,6 +129,8 @@ export class Server {
   #heldBytes = 0;
   #encodedBytes = 0;
   readonly #overLimitWarning = new WarningThrottle();
+  readonly #anonymousClientsMax: number;
+  readonly #anonymousWarning = new WarningThrottle();
   readonly #failureWarning = new WarningThrottle();
   readonly #warn: (text: string, address: string) => void;
   #stopSweep: () => void = () => undefined;
@@ -136,12 +145,17 @@ export class Server {
     readonly tickMs: Millis;
     /** The memory of the container or machine. @default unlimited */
     readonly memoryBytes?: number;
+    /** The heap limit. @default unlimited */
+    readonly heapBytes?: number;
     /** Returns the total time in which the event loop has not been idle. @default always idle */
     readonly busyMs?: () => Millis;
   }) {
     const { memoryBytes = Infinity } = options;
     const heldBytesMax = Math.min(CLIENTS_HELD_INPUT_BYTES_MAX, memoryBytes / HELD_INPUT_PARTS);
     const encodedBytesMax = Math.min(CLIENTS_REPLY_BYTES_MAX, memoryBytes / HELD_REPLY_PARTS);
+    const heapBytes = Math.min(options.heapBytes ?? Infinity, memoryBytes);
+    this.#anonymousClientsMax = Math.floor(heapBytes / ANONYMOUS_CLIENT_HEAP_BYTES);
+    const anonymousBytesMax = Math.min(ANONYMOUS_BYTES_MAX, heapBytes / ANONYMOUS_HEAP_PARTS);
     this.#warn = options.warn;
     this.#clock = options.clock;
     this.#busyMs = options.busyMs ?? (() => 0);
@@ -169,6 +183,11 @@ export class Server {
     this.#host = {
       counters: this.counters,
       slowLog: this.slowLog,
+      anonymous: new AnonymousMemory(anonymousBytesMax, ({ address }) => {
+        this.counters.connectionsRejected += 1;
+        if (this.#anonymousWarning.allows(this.#clock.monotonicMs()))
+          this.#warn(ANONYMOUS_WARNING, address);
+      }),
       intake: this.intake,
       heavy: { inFlight: 0 },
       paused,
@@ -333,6 +352,9 @@ export class Server {
       pubsub: this.pubsub,
       counters: this.counters,
       users: this.#directory,
+      anonymous: this.#host.anonymous,
+      needsPassword: () => this.#host.needsPassword(),
+      failed: (address, place, thrown) => this.#failed(address, place, thrown),
       warn: this.#warn,
       busyMs: this.#busyMs,
       isLeaving: () => this.#stopping || this.#evacuation !== null,
@@ -538,17 +560,17 @@ export class Server {
     return this.#quota.size + this.#early.size - this.#settings.values.maxClients;
   }
 
-  /** True if there is room for another client. A full node closes a connection that has not logged in. */
+  /** True if there is room for another client. A node closes a connection that has not logged in if it is full, or has too many of them. */
   #makeRoom(): boolean {
     const excess = this.excessClients;
-    if (excess < 0) return true;
+    if (excess < 0 && this.#quota.anonymous < this.#anonymousClientsMax) return true;
     // Once the password is removed, connections that never logged in are ordinary clients.
     const evicted = this.#host.needsPassword() ? this.#quota.evictAnonymous() : null;
-    if (evicted === null) return false;
+    if (evicted === null) return excess < 0;
     this.counters.connectionsRejected += 1;
     this.#connections.get(evicted)?.destroy();
     this.#links?.close(evicted);
-    return excess === 0;
+    return excess <= 0;
   }
 
   /** Enforces protected mode: rejects a non-local client if no password is required. Returns true if it was rejected. */

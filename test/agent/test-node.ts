@@ -36,7 +36,7 @@ export class TestNode {
   #frontEnd: FrontEnd | null = null;
 
   /** The links lead to the last of the `nodes`. */
-  constructor(nodes = 1) {
+  constructor(nodes = 1, heapBytes = Infinity) {
     const random = new Prng("node");
     const shape = {
       ...drawShape(random, "single"),
@@ -52,7 +52,7 @@ export class TestNode {
     };
     this.#cluster = new SimCluster(parts, swarm, random, { timings: DEFAULT_TIMINGS });
     this.#cluster.frontEnd = (node) => {
-      const frontEnd = new FrontEnd(node, swarm, 0);
+      const frontEnd = new FrontEnd(node, swarm, 0, heapBytes);
       this.frontEnds.push(frontEnd);
       if (node.id === nodes) this.#frontEnd = frontEnd;
       return frontEnd;
@@ -115,7 +115,7 @@ export class TestLink {
     this.#node = node;
     this.socket = new SimSocket(frontEnd.process, { received, ended: () => undefined });
     frontEnd.process.post(0, () => frontEnd.acceptRemote(this.socket));
-    this.#write(Buffer.from(LINK_REQUEST));
+    this.write(Buffer.from(LINK_REQUEST));
   }
 
   get outputs(): OutFrame[] {
@@ -155,10 +155,10 @@ export class TestLink {
   send(...frames: readonly AgentFrame[]): void {
     const writer = new ByteWriter();
     for (const frame of frames) writeFrame(writer, frame);
-    this.#write(Buffer.from(writer.take()));
+    this.write(Buffer.from(writer.take()));
   }
 
-  #write(bytes: Buffer): void {
+  write(bytes: Buffer): void {
     this.#node.frontEnd.process.post(
       0,
       () => this.socket.destroyed || this.socket.emit("data", bytes),

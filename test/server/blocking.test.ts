@@ -7,6 +7,7 @@ import type { ErrorReply } from "../../src/base/reply.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
 import { systemClock, systemScheduler } from "../../src/node/clock.ts";
 import { RequestDecoder } from "../../src/resp/decoder.ts";
+import { AnonymousMemory } from "../../src/server/anonymous-memory.ts";
 import type { ConnectionHost } from "../../src/server/connection.ts";
 import { Connection } from "../../src/server/connection.ts";
 import { Intake } from "../../src/server/intake.ts";
@@ -86,6 +87,7 @@ async function withConnection(body: (stage: Stage) => Promise<void>): Promise<vo
     failed: (_connection, _place, thrown) => {
       throw thrown;
     },
+    anonymous: new AnonymousMemory(Infinity, () => undefined),
     inputCame: () => undefined,
     inputEnded: () => undefined,
     wantsFlush: (of) => {

@@ -10,6 +10,7 @@ import { systemClock, systemScheduler } from "../../src/node/clock.ts";
 import { RequestDecoder } from "../../src/resp/decoder.ts";
 import { UnconfirmedAnswers } from "../../src/router/unconfirmed-answers.ts";
 import type { OutputLimits } from "../../src/server/connection-output.ts";
+import { AnonymousMemory } from "../../src/server/anonymous-memory.ts";
 import type { ConnectionHost } from "../../src/server/connection.ts";
 import { Connection } from "../../src/server/connection.ts";
 import { Intake } from "../../src/server/intake.ts";
@@ -99,6 +100,7 @@ async function withConnection(body: (stage: Stage) => Promise<void>): Promise<vo
     failed: (_connection, _place, thrown) => {
       throw thrown;
     },
+    anonymous: new AnonymousMemory(Infinity, () => undefined),
     inputCame: () => undefined,
     inputEnded: () => undefined,
     wantsFlush: (connection) => {

@@ -1,11 +1,18 @@
 /** A node with little memory logs its limits, rejects writes before it runs out, and can restart with its data. */
 // runner: same-node (heap use depends on the Node version)
+import type { Socket } from "node:net";
+import { connect } from "node:net";
 import * as assert from "uvu/assert";
+import { LINK_REQUEST, writeFrame } from "../../src/agent/frames.ts";
+import { ByteWriter } from "../../src/base/bytes.ts";
 import { memoryLimits } from "../../src/node/memory.ts";
+import { OPEN } from "../agent/test-node.ts";
 import { withPaxlock } from "../support/paxlock-process.ts";
 import type { RespClient } from "../support/resp-client.ts";
+import { encodeCommand } from "../support/resp-client.ts";
 import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
+import { until } from "../support/until.ts";
 
 const HEAP_MB = 96;
 /** The young generation has the default size of Node.js 24. */
@@ -22,6 +29,17 @@ async function memory(client: RespClient): Promise<{ used: number; max: number }
   return { used: field("used_memory"), max: field("maxmemory") };
 }
 
+/** Returns the frames that open and leave many streams, each with a long wrong password. */
+function briefStreams(): Uint8Array {
+  const writer = new ByteWriter();
+  const login = { user: "u".repeat(15_000), password: "p".repeat(100_000) };
+  for (let handle = 1; handle <= 8; handle += 1) {
+    writeFrame(writer, { ...OPEN, handle, login });
+    writeFrame(writer, { kind: "leave", handle });
+  }
+  return writer.take();
+}
+
 suite(
   "server/small heap",
   (test) => {
@@ -34,6 +52,35 @@ suite(
         assert.ok(heapMb >= HEAP_MB && heapMb <= 2 * HEAP_MB, `${heapMb} MB`);
         assert.is(line["memoryBytes"], memoryLimits().memoryBytes);
         assert.is(line["stateBytesMax"], (await memory(await paxlock.client())).max);
+      });
+    });
+
+    test("clients without a login cannot exhaust the heap, nor keep others from logging in", async () => {
+      await withPaxlock({ env }, async (paxlock) => {
+        const admin = await paxlock.client();
+        await admin.call("ACL", "SETUSER", "default", "resetpass", ">secret");
+        const unfinished = encodeCommand(Array<string>(10).fill("x".repeat(16_000))).slice(0, -1);
+        const frames = briefStreams();
+        const sockets: Socket[] = [];
+        // Each of the two floods sends more than the heap could store.
+        for (let count = 0; count < 900; count += 1) {
+          const socket = connect({ port: paxlock.port, host: "127.0.0.1" }).resume();
+          sockets.push(socket.on("error", () => undefined));
+          const isLink = count % 5 === 0;
+          await new Promise((resolve) => socket.write(isLink ? LINK_REQUEST : unfinished, resolve));
+          if (isLink)
+            await new Promise((resolve) => socket.once("data", resolve).once("close", resolve));
+        }
+        const links = sockets.filter((_, index) => index % 5 === 0);
+        const sent = links.map((link) => new Promise((resolve) => link.write(frames, resolve)));
+        const client = await paxlock.client();
+        assert.is(await client.call("AUTH", "secret"), "OK");
+        await Promise.all(sent);
+        for (const socket of sockets) socket.end();
+        await until("the flood has ended", () => sockets.every(({ closed }) => closed), 60_000);
+
+        assert.is(await client.call("SET", "job", "mine", "NX"), "OK");
+        assert.ok(paxlock.log.some(({ msg }) => msg?.includes("had not logged in")));
       });
     });
 

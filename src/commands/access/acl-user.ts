@@ -123,10 +123,14 @@ export class User {
 
   /** True if the user may log in with this password. */
   accepts(password: string, server: Pick<ServerPort, "password" | "sha256">): boolean {
+    return this.acceptsHash(server.sha256(password), server);
+  }
+
+  /** Like {@link accepts}, for the SHA-256 of a password. */
+  acceptsHash(hash: string, server: Pick<ServerPort, "password" | "sha256">): boolean {
     if (!this.#isOn) return false;
     if (!this.needsPassword(server)) return true;
-    const sent = `#${server.sha256(password)}`;
-    return this.passwords(server).some((known) => isSame(sent, known));
+    return this.passwords(server).some((known) => isSame(`#${hash}`, known));
   }
 
   /**

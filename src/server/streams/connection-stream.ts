@@ -5,6 +5,7 @@ import type { Reply } from "../../base/reply.ts";
 import type { Command } from "../../commands/table.ts";
 import type { LockSession } from "../../router/lock-session.ts";
 import type { Message } from "../subscriber.ts";
+import type { StreamSocket } from "./stream-socket.ts";
 
 export interface StreamCommand {
   readonly stream: Pick<ConnectionStream, "answered">;
@@ -19,6 +20,7 @@ export interface StreamCommand {
 }
 
 export interface ConnectionStream {
+  readonly socket: Pick<StreamSocket, "memoryBytes">;
   /** The command that was decoded last. */
   readonly current: StreamCommand;
   /** True if the command after {@link current} may have run on another node. */

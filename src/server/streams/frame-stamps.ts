@@ -2,7 +2,10 @@
 import type { WallMillis } from "../../base/ids.ts";
 
 /** The `data` frames with different stamps that may wait for their commands to start. */
-const STAMPS_MAX = { loggedIn: 65_536, anonymous: 4_096 };
+export const STAMPS_MAX = { loggedIn: 65_536, anonymous: 4_096 };
+
+/** The memory for one waiting stamp. */
+export const STAMP_BYTES = 64;
 
 export class FrameStamps {
   readonly #restart: number;

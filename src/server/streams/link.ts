@@ -10,10 +10,13 @@ import {
   REVISIONS,
   writeFrame,
 } from "../../agent/frames.ts";
+import { formatEndpoint } from "../../base/address.ts";
 import { ByteWriter } from "../../base/bytes.ts";
 import type { Millis } from "../../base/ids.ts";
 import type { ErrorReply } from "../../base/reply.ts";
 import { descriptorOf, readDirectly, writeDirectly } from "../../transport/direct-io.ts";
+import type { AnonymousClient, AnonymousMemory } from "../anonymous-memory.ts";
+import { UNSENT_WEIGHT } from "../anonymous-memory.ts";
 import type { Connection } from "../connection.ts";
 import { OUTPUT_PAUSE_BYTES } from "../connection-output.ts";
 import type { NodeList } from "./node-list.ts";
@@ -22,7 +25,17 @@ import type { StreamCarrier, StreamHost } from "./stream.ts";
 import { Stream } from "./stream.ts";
 import type { StreamSocket } from "./stream-socket.ts";
 
+/** The buffer that a link keeps between its writes until it has had a login. */
+const IDLE_WRITER_BYTES = 256;
+
+/** The memory for each byte of a stream's state or cursor, which may consist of many tiny parts. */
+const STATE_WEIGHT = 16;
+
 export interface LinkHost extends StreamHost {
+  readonly anonymous: AnonymousMemory;
+  needsPassword(): boolean;
+  /** Logs and counts an exception, see `request-failure.ts`. */
+  failed(address: string, place: string, thrown: unknown): void;
   readonly nodeList: NodeList;
   status(request: "unasked" | "idle" | "urgent"): StatusFrame;
   /** Returns the connection of a stream, an error for its client, or null if the stream should use another node. */
@@ -34,7 +47,7 @@ export interface LinkHost extends StreamHost {
   closed(link: Link, problem: string | null): void;
 }
 
-export class Link implements StreamCarrier {
+export class Link implements StreamCarrier, AnonymousClient {
   /** The ID of the connection that has become this link. */
   readonly id: number;
   readonly socket: Socket;
@@ -44,10 +57,11 @@ export class Link implements StreamCarrier {
   revision: number = REVISIONS.v0_11;
   readonly #host: LinkHost;
   readonly #descriptor: number;
-  readonly #writer = new ByteWriter();
+  #writer = new ByteWriter(IDLE_WRITER_BYTES);
   readonly #splitter = new FrameSplitter(AGENT_FRAME_BYTES_MAX);
   readonly #dirty = new Set<Stream>();
   #lastHandle = 0;
+  #hasLogin = false;
   #isAdmitted = false;
   #isWatched = false;
   #isCongested = false;
@@ -70,6 +84,22 @@ export class Link implements StreamCarrier {
     this.#writer.bytes(Buffer.from(LINK_ACCEPTED, "latin1"));
     this.send({ kind: "revision", latest: LATEST_REVISION });
     this.send(host.status("idle"));
+  }
+
+  get address(): string {
+    const { remoteAddress = "?", remotePort = 0 } = this.socket;
+    return formatEndpoint({ host: remoteAddress, port: remotePort });
+  }
+
+  /** Each stream counts for itself. */
+  get anonymousBytes(): number {
+    if (this.#hasLogin || this.#isClosed || !this.#host.needsPassword()) return 0;
+    const output = this.#writer.buffer().length + UNSENT_WEIGHT * this.socket.writableLength;
+    return this.#splitter.memoryBytes + this.agent.memoryBytes + output;
+  }
+
+  destroy(): void {
+    this.close(null);
   }
 
   send(frame: NodeFrame): void {
@@ -106,6 +136,7 @@ export class Link implements StreamCarrier {
   }
 
   loggedIn(connection: Connection): void {
+    this.#hasLogin = true;
     this.#isAdmitted ||= this.#host.admit(this, connection);
     this.agent.loggedIn(connection.session.user, this.heardAtMs);
   }
@@ -126,6 +157,7 @@ export class Link implements StreamCarrier {
     this.#isFlushWanted = false;
     this.#hasAnsweredProbe = false;
     if (!this.#isClosed && this.#writer.length > 0) this.#write();
+    this.reportMemory();
   }
 
   /** Closes the link. Its agent resumes the streams elsewhere. */
@@ -134,6 +166,8 @@ export class Link implements StreamCarrier {
     this.#isClosed = true;
     for (const stream of this.streams.values()) stream.abandon("link-lost");
     this.#host.nodeList.delete(this);
+    this.#host.anonymous.forget(this);
+    this.#splitter.discard();
     this.socket.destroy();
     this.#host.closed(this, problem);
   }
@@ -141,6 +175,12 @@ export class Link implements StreamCarrier {
   #write(): void {
     writeDirectly(this.socket, this.#descriptor, Buffer.from(this.#writer.written()));
     this.#writer.reset();
+    if (
+      !this.#hasLogin &&
+      this.#writer.buffer().length > IDLE_WRITER_BYTES &&
+      this.#host.needsPassword()
+    )
+      this.#writer = new ByteWriter(IDLE_WRITER_BYTES);
     // Without the agent's credit, the streams soon reach their own limits.
     if (this.socket.writableLength < OUTPUT_PAUSE_BYTES) return;
     this.#isCongested = true;
@@ -166,10 +206,25 @@ export class Link implements StreamCarrier {
     // Views of a plain array are cheaper to create than those of a Buffer.
     const bytes = new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length);
     if (!this.#splitter.push(bytes, this.#frameCame)) this.close("a malformed or oversized frame");
+    this.reportMemory();
+  }
+
+  /** Call this after the buffers may have grown. It may close this or another client that has not logged in. */
+  reportMemory(): void {
+    if (!this.#hasLogin) this.#host.anonymous.update(this);
+  }
+
+  #decode(body: Uint8Array): AgentFrame | null {
+    try {
+      return decodeAgentFrame(body);
+    } catch (thrown) {
+      this.#host.failed(this.address, "the decoding of an agent's frame", thrown);
+      return null;
+    }
   }
 
   readonly #frameCame = (body: Uint8Array): boolean => {
-    const frame = decodeAgentFrame(body);
+    const frame = this.#decode(body);
     return frame !== null && this.#handle(frame) && !this.#isClosed;
   };
 
@@ -221,9 +276,15 @@ export class Link implements StreamCarrier {
     const connection = this.#host.connect(this, stream.socket, frame);
     if (connection === null) this.send({ kind: "close", handle, reason: "dismissed", error: "" });
     else if ("kind" in connection) stream.refuse(connection);
+    // To make room for the stream, the server may have closed this link.
+    else if (this.#isClosed) connection.destroy();
     else {
       this.streams.set(handle, stream);
-      return stream.start(connection, frame);
+      const { login, state, cursor } = frame;
+      const loginBytes = login === null ? 0 : login.user.length + login.password.length;
+      stream.socket.openedBytes = loginBytes + STATE_WEIGHT * (state.length + cursor.length);
+      if (!stream.start(connection, frame)) return false;
+      connection.reportMemory();
     }
     return true;
   }

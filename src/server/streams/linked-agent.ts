@@ -25,19 +25,43 @@ export interface Observation {
   readonly sendsReports: boolean;
 }
 
+/** A reported login. The password may be very long, and the link need not have logged in, so only its hash is kept. */
+interface ReportedLogin {
+  readonly user: string;
+  readonly hash: string;
+  /** The name to list if the login is invalid. */
+  readonly refusedName: string;
+}
+
 export class LinkedAgent {
-  #reported: (ReportFrame & { readonly atMs: Millis }) | null = null;
+  #reported: {
+    readonly report: SelfReport;
+    readonly login: ReportedLogin | null;
+    readonly atMs: Millis;
+  } | null = null;
   /** The latest login of a stream. `error` is set if it was the agent's own, and was refused. */
   #attempt: { readonly user: string; readonly error: string | null; readonly atMs: Millis } | null =
     null;
   /** The verdict on the reported login, and what it depends on. It saves hashing every password for every status. */
   #verdict: { readonly inputs: readonly unknown[]; readonly isValid: boolean } | null = null;
 
+  /** The memory for the parts of the report that have no small limit. */
+  get memoryBytes(): number {
+    return this.#reported?.login?.user.length ?? 0;
+  }
+
   /** `frame` is null if the agent now reports to another node. */
   reported(frame: ReportFrame | null, atMs: Millis): void {
     const before = this.#reported?.login ?? null;
-    if (before !== null && before.password !== frame?.login?.password) this.#attempt = null;
-    this.#reported = frame && { ...frame, atMs };
+    const sent = frame?.login ?? null;
+    const login = sent && {
+      user: sent.user,
+      hash: sha256(sent.password),
+      refusedName: nameOfRefused(sent),
+    };
+    if (before !== null && before.hash !== login?.hash) this.#attempt = null;
+    this.#reported = frame && { report: frame.report, login, atMs };
+    this.#verdict = null;
   }
 
   loggedIn(user: string, atMs: Millis): void {
@@ -73,18 +97,18 @@ export class LinkedAgent {
     const login = reported?.login ?? null;
     // Open connections keep working with a revoked password, but the next move would close them.
     if (login !== null && !this.#isValid(login, users))
-      return failed(nameOfRefused(login), WRONG_PASS.text, 0);
+      return failed(login.refusedName, WRONG_PASS.text, 0);
     const user = login?.user ?? attempt?.user;
     const isAnonymous = user === undefined && needsLogin({ authenticated: false }, users);
     return { ...about, address, user: printable(user ?? ""), login: isAnonymous ? "none" : "ok" };
   }
 
   /** The agent never learns the result, so a report cannot be used to guess passwords. */
-  #isValid(login: Login, users: UserDirectory): boolean {
+  #isValid(login: ReportedLogin, users: UserDirectory): boolean {
     const user = findUser(login.user, users);
-    const inputs = [login, user, users.password()];
+    const inputs = [user, users.password()];
     if (this.#verdict?.inputs.every((input, index) => input === inputs[index]) !== true) {
-      const isValid = user?.accepts(login.password, { ...users, sha256 }) === true;
+      const isValid = user?.acceptsHash(login.hash, { ...users, sha256 }) === true;
       this.#verdict = { inputs, isValid };
     }
     return this.#verdict.isValid;

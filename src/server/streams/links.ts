@@ -13,6 +13,7 @@ import { isWord } from "../../commands/arguments.ts";
 import { agentFindings } from "../../commands/paxos/fleet.ts";
 import type { NodeCore } from "../../core/node-core.ts";
 import { hasLeader } from "../../group/group.ts";
+import type { AnonymousMemory } from "../anonymous-memory.ts";
 import type { Connection } from "../connection.ts";
 import * as errors from "../error-replies.ts";
 import { LockPushes } from "../locks/lock-pushes.ts";
@@ -38,6 +39,9 @@ export interface LinkServer {
   readonly pubsub: PubSub;
   readonly counters: Counters;
   readonly users: UserDirectory;
+  readonly anonymous: AnonymousMemory;
+  needsPassword(): boolean;
+  failed(address: string, place: string, thrown: unknown): void;
   /** True while the node moves its clients away. */
   isLeaving(): boolean;
   /** Returns the total time in which the event loop has not been idle. */
@@ -166,6 +170,7 @@ export class Links {
     const published = messages.published();
     for (const link of this.#links.values()) {
       if (nowMs - link.heardAtMs > LINK_IDLE_MS) link.close(null);
+      link.reportMemory();
       for (const stream of link.streams.values()) stream.catchUp(published);
     }
   }
@@ -194,6 +199,9 @@ export class Links {
       messages,
       nodeList: new NodeList(this.#core),
       pubsub: server.pubsub,
+      anonymous: server.anonymous,
+      needsPassword: () => server.needsPassword(),
+      failed: (address, place, thrown) => server.failed(address, place, thrown),
       lockPushes: new LockPushes(this.#core.events),
       nowMs: () => clock.monotonicMs(),
       stampMs: () => this.#core.stamps.nowMs(),
@@ -210,10 +218,7 @@ export class Links {
       closed: (link, problem) => {
         this.#links.delete(link.id);
         if (problem !== null && this.#warning.allows(clock.monotonicMs()))
-          server.warn(
-            `closed the link of an agent that sent ${problem}`,
-            addressOf(link, link.socket.remotePort),
-          );
+          server.warn(`closed the link of an agent that sent ${problem}`, link.address);
       },
     };
   }

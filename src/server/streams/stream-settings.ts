@@ -20,7 +20,7 @@ export interface SettingsHost {
 }
 
 export class StreamSettings {
-  readonly agentLogin: Login | null;
+  agentLogin: Login | null;
   /** Null while the connection uses the agent's login. */
   ownLogin: Login | null = null;
   /** False if another node could not continue from the recorded state. */
@@ -98,6 +98,12 @@ export class StreamSettings {
     const state = this.#unsentState;
     this.#unsentState = null;
     return state;
+  }
+
+  /** Releases the memory of a closed stream at once, because one event loop iteration can open and close thousands. */
+  discard(): void {
+    this.agentLogin = null;
+    this.restoring = null;
   }
 
   accepts({ origin }: Message): boolean {

@@ -3,6 +3,7 @@ import { EventEmitter } from "node:events";
 import { CREDIT_BYTES_MIN, DATA_OVERHEAD_BYTES, WINDOW_BYTES } from "../../agent/frames.ts";
 import type { Millis } from "../../base/ids.ts";
 import type { Scheduler } from "../../base/ports.ts";
+import { STAMP_BYTES, STAMPS_MAX } from "./frame-stamps.ts";
 import type { StreamOutbox } from "./stream-outbox.ts";
 
 export interface SocketOwner {
@@ -16,6 +17,9 @@ export interface SocketOwner {
 export class StreamSocket extends EventEmitter {
   /** The output beyond the agent's window. The usual limits on unsent output apply to it. */
   writableLength = 0;
+  /** The memory for the login and the state with which the stream was opened. */
+  openedBytes = 0;
+  #frames = 0;
   readonly #owner: SocketOwner;
   readonly #scheduler: Scheduler;
   readonly #outbox: StreamOutbox;
@@ -38,13 +42,23 @@ export class StreamSocket extends EventEmitter {
     this.#scheduler = scheduler;
   }
 
+  /** An upper estimate of what the stream keeps for its connection. It assumes that every frame has left a stamp. */
+  get memoryBytes(): number {
+    const heldBytes = 2 * (this.#usedWindow - this.#readWindow);
+    return (
+      this.openedBytes + heldBytes + STAMP_BYTES * Math.min(this.#frames, STAMPS_MAX.anonymous)
+    );
+  }
+
   /** Passes input to the connection, and keeps no reference to it. Returns false if it exceeds the window or follows the end. */
   receive(bytes: Uint8Array): boolean {
+    this.#frames += 1;
     this.#usedWindow += bytes.length + DATA_OVERHEAD_BYTES;
     if (this.#usedWindow > WINDOW_BYTES || this.#hasInputEnded) return false;
-    if (this.#isPaused || this.#held.length > 0)
+    if (this.#isPaused || this.#held.length > 0) {
       this.#held.push(Buffer.from(new Uint8Array(bytes).buffer));
-    else this.#deliver(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length), true);
+      this.emit("held");
+    } else this.#deliver(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length), true);
     return true;
   }
 

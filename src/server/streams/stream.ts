@@ -107,8 +107,10 @@ export class Stream implements ConnectionStream {
       {
         output: (bytes) => this.#send(bytes),
         credit: (bytes) => carrier.send({ kind: "credit", handle, bytes }),
-        closed: (isComplete) =>
-          this.#close(!this.#isDismissed ? "ended" : isComplete ? "dismissed" : "dropped"),
+        closed: (isComplete) => {
+          this.#close(!this.#isDismissed ? "ended" : isComplete ? "dismissed" : "dropped");
+          this.#settings.discard();
+        },
       },
       this.#outbox,
       host.scheduler,
@@ -171,7 +173,7 @@ export class Stream implements ConnectionStream {
     this.#settings.isResumable = false;
     this.#carrier.loginRefused(login, error);
     scheduler.defer(() => connection.release());
-    scheduler.after(REFUSING_MS, () => connection.kill());
+    connection.onGone = scheduler.after(REFUSING_MS, () => connection.kill());
   }
 
   /** Ends the stream on this node without a further frame. Commands that have not started never run. */

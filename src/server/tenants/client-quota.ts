@@ -21,6 +21,11 @@ export class ClientQuota {
     return this.#anonymous.size + this.#databases.size;
   }
 
+  /** The number of connections that have not logged in. */
+  get anonymous(): number {
+    return this.#anonymous.size;
+  }
+
   /** False for an in-process client. */
   has(id: number): boolean {
     return this.#anonymous.has(id) || this.#databases.has(id);

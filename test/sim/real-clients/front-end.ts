@@ -63,7 +63,7 @@ export class FrontEnd implements NodeFrontEnd {
   #hasClosedPorts = false;
 
   /** `pinnedLevel` is the value of `--hold-feature-level`, or 0. */
-  constructor(node: SimNode, swarm: Swarm, pinnedLevel: number) {
+  constructor(node: SimNode, swarm: Swarm, pinnedLevel: number, heapBytes = Infinity) {
     assert(loaded.ok, "the default configuration is valid");
     const { clock } = node;
     this.process = present(node.process, "the node is starting");
@@ -71,7 +71,7 @@ export class FrontEnd implements NodeFrontEnd {
     this.#scheduler = this.process.scheduler(clock);
     this.settings = new Settings(loaded.configuration);
     const server = new Server({
-      ...{ clock, scheduler: this.#scheduler, settings: this.settings },
+      ...{ clock, scheduler: this.#scheduler, settings: this.settings, heapBytes },
       ...{ warn: this.#warn, tickMs: tickMsOf(swarm), busyMs: () => this.busyMs },
     });
     this.#server = server;
