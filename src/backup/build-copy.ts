@@ -6,10 +6,13 @@
  */
 import type { GroupId, Millis } from "../base/ids.ts";
 import { keySlot, KeySlots } from "../base/key-slots.ts";
+import { GROUPS_MAX } from "../base/limits.ts";
+import { replacedEntries } from "../base/roster.ts";
 import { decodeCounterMark, markedTimeOf } from "../machine/abandon/counter-mark.ts";
 import { pendingAbandons } from "../machine/abandon/records.ts";
 import type { ClusterMap } from "../machine/cluster-map.ts";
 import { decodeMap, foundedGroups } from "../machine/cluster-map.ts";
+import { decodeDirectories } from "../machine/member-directories.ts";
 import type { PacketRow } from "../machine/moves/packet.ts";
 import { decodePacket } from "../machine/moves/packet.ts";
 import { isTenantDatabase } from "../machine/namespace.ts";
@@ -19,8 +22,9 @@ import { foreignNameError } from "../machine/split/rules.ts";
 import { ownGroups, ownSlots } from "../machine/split/sides.ts";
 import { databaseOf } from "../machine/tenants.ts";
 import type { ClusterCopy, CopyPart, GroupSnapshot } from "./copy.ts";
-import { CopyError } from "./copy.ts";
+import { CopyError, interpreting } from "./copy.ts";
 import { countContents } from "./count-contents.ts";
+import { longestKnownLease } from "./freeze-time.ts";
 import { GroupContents } from "./group-contents.ts";
 
 const NO_GROUP_0 = "the data of group 0 is missing";
@@ -50,6 +54,38 @@ interface Claim extends CopyPart {
 
 /** Decodes every row once, so the rows of the result can be read without errors. Throws {@link CopyError}. */
 export function buildCopy(source: CopySource): ClusterCopy {
+  return interpreting(() => checked(combine(source)));
+}
+
+/** Checks the values that a restore takes from JSON documents and text fields. A NaN would pass every comparison. */
+function checked(copy: ClusterCopy): ClusterCopy {
+  const { counters, documents, wallMs, countersMs, clusterId } = copy;
+  const counts = counters.flatMap((one) => [one.tokenCounter, one.nextRow, one.lockVersion]);
+  check(
+    counts.every((count) => Number.isSafeInteger(count) && count >= 0),
+    "a counter",
+  );
+  check(Number.isFinite(longestKnownLease(copy)), "a lease");
+  check(
+    [wallMs, countersMs].every((ms) => new Date(ms).getTime() >= 0),
+    "its time",
+  );
+  const replaced = [
+    ...replacedEntries(clusterId, decodeDirectories(documents.get("member-directories") ?? "")),
+    ...decodeRestoreState(documents.get("recovery") ?? "").replaces,
+  ];
+  check(
+    replaced.every((id) => typeof id === "string" && !/[\u0100-\uffff]/.test(id)),
+    "the ID of a cluster",
+  );
+  return copy;
+}
+
+function check(isValid: boolean, value: string): void {
+  if (!isValid) throw new CopyError(`the data is damaged: ${value} is invalid`);
+}
+
+function combine(source: CopySource): ClusterCopy {
   const { clusterId, foundingGroups, address = "", snapshots, unused = [] } = source;
   const all = [...snapshots]
     .sort((a, b) => a.id - b.id)
@@ -57,6 +93,7 @@ export function buildCopy(source: CopySource): ClusterCopy {
   const [first] = all;
   if (first?.head.id !== 0) throw new CopyError(NO_GROUP_0);
   const map = decodeMap(first.documents.get("cluster-map") ?? "", foundingGroups);
+  check(foundedGroups(map) <= GROUPS_MAX, "the number of groups");
   const groups = all.filter(({ head }) => belongsTo(map, head.id));
   checkRestoreComplete(groups);
   const heads = groups.map(({ head }) => head);
@@ -123,8 +160,12 @@ export function buildCopy(source: CopySource): ClusterCopy {
 export function clusterIdOf({ clusterId, foundingGroups, snapshots }: CopySource): string {
   const first = snapshots.find(({ id }) => id === 0);
   if (first === undefined) throw new CopyError(NO_GROUP_0);
-  const { documents } = new GroupContents(first, foundingGroups);
-  return decodeMap(documents.get("cluster-map") ?? "", foundingGroups).origin?.cluster ?? clusterId;
+  return interpreting(() => {
+    const { documents } = new GroupContents(first, foundingGroups);
+    return (
+      decodeMap(documents.get("cluster-map") ?? "", foundingGroups).origin?.cluster ?? clusterId
+    );
+  });
 }
 
 /**

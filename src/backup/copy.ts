@@ -4,6 +4,7 @@
  */
 import type { GroupId, Millis, LogIndex, WallMillis } from "../base/ids.ts";
 import type { KeySlots } from "../base/key-slots.ts";
+import { isMalformed, malformation } from "../base/malformed.ts";
 import type { RowWrite } from "../base/ports.ts";
 import type { ClusterMap } from "../machine/cluster-map.ts";
 import type { DocumentName } from "../machine/documents.ts";
@@ -126,4 +127,16 @@ export function isPartial({ missingGroups, missingSlots }: ClusterCopy): boolean
 /** A copy cannot be read. The message is one line for an operator, and does not name the file. */
 export class CopyError extends Error {
   override readonly name = "CopyError";
+}
+
+/** Runs `read`, and reports data that it cannot interpret as a {@link CopyError}. */
+export function interpreting<T>(read: () => T): T {
+  try {
+    return read();
+  } catch (cause) {
+    if (!isMalformed(cause)) throw cause;
+    throw new CopyError(`the data has valid checksums, but is malformed (${malformation(cause)})`, {
+      cause,
+    });
+  }
 }

@@ -7,7 +7,7 @@ import { Hash } from "../machine/keyspace/hash.ts";
 import { isItemRow } from "../machine/keyspace/item.ts";
 import { decodeOwnership, foundingOwnership } from "../machine/moves/ownership.ts";
 import type { PacketRow } from "../machine/moves/packet.ts";
-import { isRecordDatabase } from "../machine/namespace.ts";
+import { isRecordDatabase, isTenantDatabase } from "../machine/namespace.ts";
 import type { ClusterRecord } from "../machine/records.ts";
 import { COMMON } from "../machine/script-cache.ts";
 import type { MachineMeta, StateRow } from "../machine/state.ts";
@@ -75,7 +75,11 @@ export class GroupContents {
       const fields = Hash.from(row.texts)?.fields;
       if (fields === undefined) throw this.#damaged("a user or tenant cannot be read");
       if (row.db === USERS_DATABASE) this.users.set(row.key, fields);
-      if (row.db === TENANTS_DATABASE) this.tenants.set(row.key, fields);
+      if (row.db !== TENANTS_DATABASE) return;
+      const db = Number(fields.get("database"));
+      if (!Number.isInteger(db) || !isTenantDatabase(db))
+        throw this.#damaged("a tenant has no valid database");
+      this.tenants.set(row.key, fields);
     }
   }
 

@@ -11,7 +11,7 @@ import { decodeMembers, isMembersValue } from "../paxos/members.ts";
 import { decodeEntry, entryFault, featureLevelOf } from "../wire/entry-codec.ts";
 import { decodeGroupMeta, decodeStateRow } from "../wire/state-codec.ts";
 import type { GroupSnapshot, Omission } from "./copy.ts";
-import { CopyError } from "./copy.ts";
+import { CopyError, interpreting } from "./copy.ts";
 import { checkLevel } from "./group-contents.ts";
 import { RequestedLeases } from "./requested-leases.ts";
 
@@ -38,7 +38,7 @@ export interface Replayed {
 export function replay(job: Replay): Replayed {
   const { id, stored, valueAt, last } = job;
   const machine = job.newMachine(id);
-  let members = stored === null ? [] : restore(machine, id, stored);
+  let members = stored === null ? [] : interpreting(() => restore(machine, id, stored));
   for (let index = machine.appliedIndex + 1; index <= last; index += 1) {
     const value = valueAt(index);
     checkLevel(featureLevelOf(value));

@@ -5,6 +5,8 @@ import type { GroupId, NodeId, LogIndex } from "../base/ids.ts";
 import { DISTANT_MS, WINDOW_ENTRIES } from "../base/limits.ts";
 import type { AcceptedRecord, Recovery } from "../base/ports.ts";
 import type { Prng } from "../base/prng.ts";
+import { GROUPS_MAX } from "../base/limits.ts";
+import { isMalformed, malformation } from "../base/malformed.ts";
 import { decodeMap, foundedGroups, foundersOf } from "../machine/cluster-map.ts";
 import { FEATURE_LEVEL, levelRefusal } from "../machine/feature-level.ts";
 import type { MachineOptions } from "../machine/machine.ts";
@@ -76,9 +78,26 @@ export type GroupParts = Omit<RecoveryOptions, "id" | "recovery" | "initialMembe
 export function recoverGroups(
   options: Omit<RecoveryOptions, "id">,
 ): readonly (Recovered | AbsentGroup)[] {
+  try {
+    return recoverAll(options);
+  } catch (cause) {
+    if (!isMalformed(cause)) throw cause;
+    // A bug would show on every node, so the advice must not be to replace them all.
+    throw new StartError(
+      "folder-damaged",
+      `the data directory has valid checksums, but is malformed (${malformation(cause)}); keep it and report this. ` +
+        "If the other nodes run, replace this node (see docs/operations.md)",
+      { cause },
+    );
+  }
+}
+
+function recoverAll(options: Omit<RecoveryOptions, "id">): readonly (Recovered | AbsentGroup)[] {
   const first = recoverGroup({ ...options, id: 0 });
   const map = decodeMap(first.machine.inspect.document("cluster-map"), options.machine.groups);
   const count = foundedGroups(map);
+  if (count > GROUPS_MAX)
+    throw options.recovery.damage("the cluster map", "it has too many groups");
   if (options.recovery.groups > count) {
     throw options.recovery.damage(
       `group ${options.recovery.groups - 1}`,

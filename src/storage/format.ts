@@ -33,6 +33,7 @@
 import { ByteReader, ByteWriter } from "../base/bytes.ts";
 import { crc32c } from "../base/crc32c.ts";
 import type { GroupId, NodeId, LogIndex } from "../base/ids.ts";
+import { GROUPS_MAX } from "../base/limits.ts";
 import type { DropMark } from "../base/ports.ts";
 
 /** The newest format that this version reads and writes. */
@@ -180,7 +181,7 @@ export function decodeFolderMeta(bytes: Uint8Array): DecodedFolderMeta | null {
   if (format < OLDEST_FORMAT) return isChecked(reader, bytes) ? { kind: "older", format } : null;
   const incarnation = reader.text();
   const initialMembers = reader.text();
-  if (!isChecked(reader, bytes)) return null;
+  if (!isChecked(reader, bytes) || groups > GROUPS_MAX) return null;
   const meta = { clusterId, nodeId, groups, createdBy, incarnation, initialMembers };
   return { kind: "meta", meta };
 }

@@ -110,7 +110,8 @@ class RunReader implements RowPlace {
     const length = this.#varint();
     this.start = this.end;
     this.end += length;
-    return true;
+    if (this.end <= this.bytes.length) return true;
+    throw new StateDamage(`a row from byte ${this.block?.position ?? 0} on exceeds its block`);
   }
 
   /** Advances to the block's last row. If that would pass a deleted row, stays in place and returns false. */

@@ -188,6 +188,7 @@ export function readFrame(place: FramePlace<Source>, size: number): Frame | null
     const count = reader.varint();
     blocks.push({ table, first, last, rows, position, bytes: count, check: reader.u32() });
     position += count;
+    if (position > start) return null;
   }
   return reader.failed() ? null : { ...head, blocks };
 }

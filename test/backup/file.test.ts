@@ -10,6 +10,7 @@ import { crc32c } from "../../src/base/crc32c.ts";
 import { readCopy } from "../../src/cli/backup/read-copy.ts";
 import { copySummary } from "../../src/cli/backup/summary.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
+import type { StateRow } from "../../src/machine/state.ts";
 import { encodeBlock } from "../../src/wire/row-blocks.ts";
 import { encodeGroupMeta, encodeStateRow } from "../../src/wire/state-codec.ts";
 import { command } from "../cluster/split/split-world.ts";
@@ -27,7 +28,11 @@ const HEADER = {
 const WALL_MS = Date.UTC(2027, 0, 2, 3, 4, 5);
 
 /** The frames of a backup of two groups, with a lock in each, a tenant and a script. */
-function frames(groups: readonly number[] = [0, 1], header = HEADER): Uint8Array[] {
+function frames(
+  groups: readonly number[] = [0, 1],
+  header = HEADER,
+  change = (row: StateRow): StateRow => row,
+): Uint8Array[] {
   const encoder = new BackupEncoder();
   const all = [encoder.begin(header)];
   for (const id of groups) {
@@ -41,7 +46,10 @@ function frames(groups: readonly number[] = [0, 1], header = HEADER): Uint8Array
     const checkpoint = machine.checkpoints.take();
     const members = [{ id: 1, voter: true, address: "10.0.0.1:16379" }];
     const meta = encodeGroupMeta({ machine: checkpoint.meta, members });
-    const rows = checkpoint.changed.map((row) => ({ row: row.row, bytes: encodeStateRow(row) }));
+    const rows = checkpoint.changed.map((row) => ({
+      row: row.row,
+      bytes: encodeStateRow(change(row)),
+    }));
     all.push(encoder.group({ id, appliedIndex: 7, wallMs: WALL_MS + id, meta }));
     all.push(encoder.rows(id, encodeBlock(rows)));
   }
@@ -60,6 +68,28 @@ function errorOf(bytes: Uint8Array): string {
 
 suite("backup/file", (test) => {
   const file = Buffer.from(golden("backup-v1/two-groups", () => Buffer.concat(frames())));
+
+  test("a file with valid checksums and an invalid tenant or document is rejected with a reason", () => {
+    const changed = (change: (row: StateRow) => StateRow): string =>
+      errorOf(Buffer.concat(frames([0, 1], HEADER, change)));
+    const withoutDatabase = (row: StateRow): StateRow =>
+      "texts" in row
+        ? { ...row, texts: row.texts.map((text) => text.replace("database", "x")) }
+        : row;
+    const asMap =
+      (text: string) =>
+      (row: StateRow): StateRow =>
+        row.kind === "script"
+          ? { kind: "document", row: row.row, name: "cluster-map", version: 1, text }
+          : row;
+
+    assert.is(
+      changed(withoutDatabase),
+      "the data of group 0 is damaged: a tenant has no valid database",
+    );
+    for (const text of ["{", "null"])
+      assert.match(changed(asMap(text)), /^the data has valid checksums, but is malformed \(.+\)$/);
+  });
 
   test("format 1 has its golden bytes, and they can be read in pieces of any size", () => {
     assert.equal(Buffer.concat(frames()).toString("hex"), file.toString("hex"));
