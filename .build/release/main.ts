@@ -22,6 +22,7 @@ const STAGES = new Map([
   ["processes-2", `${RUNNER} release --shard=2/2 .e2e.ts`],
   ["planted-bugs", `${RUNNER} release .long.ts`],
   ["new-seeds", "bash .build/release/new-seeds.sh"],
+  ["fuzz", "bash .build/release/fuzz.sh"],
   ["newer-nodes", "npm run build && bash .build/release/newer-nodes.sh"],
   ...LANGUAGES.map((name) => [`libraries-${name}`, `${RUNNER} clients ${name}`] as const),
 ]);

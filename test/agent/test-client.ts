@@ -26,6 +26,10 @@ export class TestClient {
     return this.text.slice(length);
   }
 
+  close(): void {
+    this.#frontEnd.process.post(0, () => this.socket.destroy());
+  }
+
   /** The node receives the bytes once time passes. */
   write(bytes: Buffer): void {
     this.#frontEnd.process.post(0, () => this.socket.destroyed || this.socket.emit("data", bytes));

@@ -12,6 +12,7 @@ import { present } from "../../src/base/assert.ts";
 import { ByteWriter } from "../../src/base/bytes.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { DEFAULT_TIMINGS } from "../../src/group/timings.ts";
+import type { ScriptEngine } from "../../src/machine/script/port.ts";
 import { drawShape } from "../sim/agents/scenario.ts";
 import { SimCluster } from "../sim/disaster/sim-cluster.ts";
 import { EventQueue } from "../sim/event-queue.ts";
@@ -28,6 +29,13 @@ export const OPEN: OpenFrame = {
   ...{ state: NOTHING, cursor: NOTHING, restart: 0, answered: 0, resentThrough: 0 },
 };
 
+interface TestNodeOptions {
+  readonly heapBytes?: number;
+  readonly checkpointBytes?: number;
+  /** A real engine. No node then runs an older release, whose scripts would differ. */
+  readonly scripts?: ScriptEngine;
+}
+
 export class TestNode {
   readonly events = new EventQueue();
   /** The front ends of all nodes. */
@@ -36,13 +44,15 @@ export class TestNode {
   #frontEnd: FrontEnd | null = null;
 
   /** The links lead to the last of the `nodes`. */
-  constructor(nodes = 1, heapBytes = Infinity) {
+  constructor(nodes = 1, options: TestNodeOptions = {}) {
+    const { heapBytes = Infinity, scripts, checkpointBytes } = options;
     const random = new Prng("node");
     const shape = {
       ...drawShape(random, "single"),
       nodes,
       groups: 1,
       placement: "off" as const,
+      ...(checkpointBytes !== undefined && { checkpointBytes }),
     };
     const swarm = drawSwarm(random, shape);
     const parts = {
@@ -50,7 +60,11 @@ export class TestNode {
       tally: new Tally(),
       trace: new Trace("off", () => undefined),
     };
-    this.#cluster = new SimCluster(parts, swarm, random, { timings: DEFAULT_TIMINGS });
+    this.#cluster = new SimCluster(parts, swarm, random, {
+      timings: DEFAULT_TIMINGS,
+      scripts,
+      isUpgraded: scripts !== undefined,
+    });
     this.#cluster.frontEnd = (node) => {
       const frontEnd = new FrontEnd(node, swarm, 0, heapBytes);
       this.frontEnds.push(frontEnd);
@@ -158,11 +172,11 @@ export class TestLink {
     this.write(Buffer.from(writer.take()));
   }
 
-  write(bytes: Buffer): void {
+  write(bytes: Buffer, thenMs = 20): void {
     this.#node.frontEnd.process.post(
       0,
       () => this.socket.destroyed || this.socket.emit("data", bytes),
     );
-    this.#node.pass(20);
+    this.#node.pass(thenMs);
   }
 }

@@ -30,7 +30,7 @@ function report(login: ReportFrame["login"]): ReportFrame {
 }
 
 function startNode(password = LOGIN.password): TestNode {
-  const node = new TestNode(1, HEAP_BYTES);
+  const node = new TestNode(1, { heapBytes: HEAP_BYTES });
   if (password !== "") new TestClient(node).call(`ACL SETUSER default resetpass >${password}`);
   return node;
 }

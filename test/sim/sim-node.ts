@@ -13,6 +13,7 @@ import type { MachineParts, RecoveryOptions } from "../../src/node/recovery.ts";
 import { newGroup, newMachine, recoverGroups } from "../../src/node/recovery.ts";
 import type { ReplySink } from "../../src/group/request.ts";
 import type { NodeEvent } from "../../src/group/node-event.ts";
+import type { ScriptEngine } from "../../src/machine/script/port.ts";
 import type { Timings } from "../../src/group/timings.ts";
 import type { GroupSeed, RecoveredGroup } from "../../src/replica/options.ts";
 import { NodeCore } from "../../src/core/node-core.ts";
@@ -50,6 +51,8 @@ export interface ClusterOptions {
   readonly id?: string;
   /** Replaces the short timings that are derived from the swarm. */
   readonly timings?: Timings;
+  /** Replaces the engine that runs only the simulator's own scripts. */
+  readonly scripts?: ScriptEngine | undefined;
 }
 
 export interface NodeWitness extends GroupWitness {
@@ -288,7 +291,8 @@ export class SimNode {
           }
           this.#witness.event(event);
         },
-        compiles: (sha, body) => nativeScripts.compile(sha, body, FEATURE_LEVEL) === null,
+        compiles: (sha, body) =>
+          this.#machineParts().scripts.compile(sha, body, FEATURE_LEVEL) === null,
         ...frontEnd?.coreOptions,
       });
       const plans = new LockPlans({ core });
@@ -498,7 +502,7 @@ export class SimNode {
       limits: { receiptKeptMs },
       featureLevel: this.#featureLevel,
       groups,
-      scripts: nativeScripts,
+      scripts: this.#world.cluster.scripts ?? nativeScripts,
       commands: machineCommands,
     };
   }

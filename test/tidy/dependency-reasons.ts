@@ -28,6 +28,7 @@ export const DEV_DEPENDENCY_REASONS: ReadonlyMap<string, string> = new Map([
   ],
   ["@grpc/grpc-js", "benchmarks etcd's Lock RPC"],
   ["@grpc/proto-loader", "loads etcd's service definition"],
+  ["@jazzer.js/core", "coverage-guided fuzzing; only `npm run fuzz` loads its native addon"],
   ["@oazapfts/runtime", "used by the generated client"],
   ["@prometheus-io/lezer-promql", "checks PromQL queries"],
   ["@types/benchmark", "type definitions"],

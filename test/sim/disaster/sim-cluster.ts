@@ -3,7 +3,6 @@ import { assert } from "../../../src/base/assert.ts";
 import type { GroupId, NodeId, LogIndex } from "../../../src/base/ids.ts";
 import { KeySlots } from "../../../src/base/key-slots.ts";
 import type { Prng } from "../../../src/base/prng.ts";
-import type { Timings } from "../../../src/group/timings.ts";
 import type { ClusterMap } from "../../../src/machine/cluster-map.ts";
 import { decodeMap } from "../../../src/machine/cluster-map.ts";
 import type { Machine } from "../../../src/machine/machine.ts";
@@ -70,8 +69,13 @@ export class SimCluster implements World, FaultyWorld {
       keys = DISASTER_KEYS,
       name = "sim-0",
       timings,
+      scripts,
       isUpgraded = false,
-    }: { keys?: readonly string[]; name?: string; timings?: Timings; isUpgraded?: boolean } = {},
+    }: Pick<World["cluster"], "timings" | "scripts"> & {
+      keys?: readonly string[];
+      name?: string;
+      isUpgraded?: boolean;
+    } = {},
   ) {
     this.#isUpgraded = isUpgraded;
     this.swarm = swarm;
@@ -89,7 +93,7 @@ export class SimCluster implements World, FaultyWorld {
       ...{ tally, trace },
     });
     const founders = Array.from({ length: swarm.nodes }, (_, index) => index + 1);
-    this.cluster = { swarm, founders, id: name, ...(timings && { timings }) };
+    this.cluster = { swarm, founders, id: name, scripts, ...(timings && { timings }) };
     this.map = decodeMap("", swarm.groups);
     this.injector = new FaultInjector(this, random.split("injector"));
     this.operator = new Operator(this, random.split("operator"), () => keys);
