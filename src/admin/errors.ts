@@ -92,6 +92,8 @@ export function cannotBackUp(group: number, reason: string): ErrorReply {
   return errorReply(`TRYAGAIN group ${group} cannot be backed up: ${reason}`);
 }
 
+export const NO_IDENTITY_YET = errorReply("TRYAGAIN the new cluster has no identity yet");
+
 export const BACKUP_SLOTS_MOVING = errorReply("TRYAGAIN hash slots are in transit between groups");
 
 export const BACKUP_SNAPSHOT_CLOSED = errorReply(

@@ -12,10 +12,12 @@ import {
   nullable,
   optional,
   record,
+  required,
   text,
   word,
 } from "./record.ts";
 
+export type IdentityReply = ValueOf<typeof IDENTITY>;
 export type GroupLayout = ValueOf<typeof GROUPS>[number];
 export type MoveProgress = ValueOf<typeof MOVES>[number];
 export type BalanceStatus = ValueOf<typeof BALANCE>;
@@ -141,3 +143,14 @@ export const ABANDON_STATUS = record({
 
 /** PAXOS.VERIFY: the cursor of the next step, or 0 at the end, and the log index of this step. */
 export const VERIFY_STEP = record({ cursor: integer, index: integer });
+
+/** The reply to PAXOS.IDENTITY. */
+export const IDENTITY = record({
+  /** Empty below feature level 17. */
+  identity: required(text),
+  name: text,
+  /** The identities of the clusters from which restores and splits have led to this one. */
+  predecessors: list(text),
+  /** Empty if the connection has not logged in. */
+  user: text,
+});

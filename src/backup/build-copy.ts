@@ -10,9 +10,9 @@ import { GROUPS_MAX } from "../base/limits.ts";
 import { replacedEntries } from "../base/roster.ts";
 import { decodeCounterMark, markedTimeOf } from "../machine/abandon/counter-mark.ts";
 import { pendingAbandons } from "../machine/abandon/records.ts";
+import { identityOf, rosterOf } from "../machine/cluster-identity.ts";
 import type { ClusterMap } from "../machine/cluster-map.ts";
 import { decodeMap, foundedGroups } from "../machine/cluster-map.ts";
-import { decodeDirectories } from "../machine/member-directories.ts";
 import type { PacketRow } from "../machine/moves/packet.ts";
 import { decodePacket } from "../machine/moves/packet.ts";
 import { isTenantDatabase } from "../machine/namespace.ts";
@@ -70,10 +70,9 @@ function checked(copy: ClusterCopy): ClusterCopy {
     [wallMs, countersMs].every((ms) => new Date(ms).getTime() >= 0),
     "its time",
   );
-  const replaced = [
-    ...replacedEntries(clusterId, decodeDirectories(documents.get("member-directories") ?? "")),
-    ...decodeRestoreState(documents.get("recovery") ?? "").replaces,
-  ];
+  const roster = rosterOf(documents);
+  const old = identityOf(clusterId, copy.map, roster);
+  const replaced = [...replacedEntries(old, roster.directories), ...roster.replaces];
   check(
     replaced.every((id) => typeof id === "string" && !/[\u0100-\uffff]/.test(id)),
     "the ID of a cluster",

@@ -2,10 +2,9 @@
 import type { Millis, WallMillis } from "../base/ids.ts";
 import { isDescendantOf } from "../base/lineage.ts";
 import { replacedEntries } from "../base/roster.ts";
+import { identityOf, rosterOf } from "../machine/cluster-identity.ts";
 import { formatToken } from "../machine/locks/format-token.ts";
-import { decodeDirectories } from "../machine/member-directories.ts";
 import type { CounterFloor } from "../machine/restore/fields.ts";
-import { decodeRestoreState } from "../machine/restore/restore-state.ts";
 import type { RestoreReport } from "../machine/restore/steps.ts";
 import type { ClusterCopy } from "./copy.ts";
 import { CLOCK_TOLERANCE_MS, floorFor, floorToken, GIVE_TOKEN, leadMs } from "./counter-floor.ts";
@@ -76,8 +75,8 @@ export function planRestore(
   facts: RestoreFacts,
 ): RestorePlan {
   const { target } = facts;
-  const predecessors = decodeRestoreState(copy.documents.get("recovery") ?? "").replaces;
-  const lineage = [copy.clusterId, ...predecessors];
+  const roster = rosterOf(copy.documents);
+  const lineage = [copy.clusterId, ...roster.replaces];
   const isRepeated = isRestored(copy, target.reports);
   const error = isRepeated ? null : wrongTargetError(copy, lineage, target);
   if (error !== null) return refuse("target", error);
@@ -96,8 +95,8 @@ export function planRestore(
   }
   const floor = planFloor(copy, order, facts);
   if ("kind" in floor) return floor;
-  const directories = decodeDirectories(copy.documents.get("member-directories") ?? "");
-  const entries = [...replacedEntries(copy.clusterId, directories), ...predecessors];
+  const old = identityOf(copy.clusterId, copy.map, roster);
+  const entries = [...replacedEntries(old, roster.directories), ...roster.replaces];
   const replaced = oldCluster === "drill" ? [] : entries;
   const replaces = target.isGuarded ? replaced : null;
   return { kind: "load", ...floor, holdMs, oldCluster, replaces };

@@ -1,4 +1,5 @@
 /** The replicated facts by which a handshake recognises a node that must not serve. They are stored in group 0. */
+import type { ClusterName } from "./cluster-identity.ts";
 import type { NodeId } from "./ids.ts";
 
 export interface MemberDirectory {
@@ -17,9 +18,13 @@ export interface Roster {
 
 export const EMPTY_ROSTER: Roster = { directories: new Map(), replaces: [] };
 
-/** Names a replaced cluster: one entry with its ID, and one for each known data directory. */
-export function replacedEntries(cluster: string, directories: Roster["directories"]): string[] {
-  return [cluster, ...[...directories].map(([node, { id }]) => `${cluster} ${node} ${id}`)];
+/** Names a replaced cluster: one entry with its ID, one with any identity, and one for each known data directory. */
+export function replacedEntries(
+  { name, identity }: ClusterName,
+  directories: Roster["directories"],
+): string[] {
+  const members = [...directories].map(([node, { id }]) => `${name} ${node} ${id}`);
+  return [name, ...(identity === "" ? [] : [identity]), ...members];
 }
 
 /**

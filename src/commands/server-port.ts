@@ -1,4 +1,5 @@
 /** The interface through which commands such as INFO, CONFIG and CLIENT use the running node. `server/` implements it. */
+import type { ClusterIdentity } from "../base/cluster-identity.ts";
 import type { ClientDescription } from "../base/client-identity.ts";
 import type { SlotRange } from "../base/hash-slot.ts";
 import type { HistoryStatus } from "../base/history-sink.ts";
@@ -34,6 +35,7 @@ export interface ServerPort {
   readonly nodeId: NodeId;
   /** The cluster's name. */
   readonly cluster: string;
+  identity(): ClusterIdentity;
   /** The master name that SENTINEL MASTERS lists. A client that asks for a specific master may use any name. */
   readonly sentinelMaster: string;
   /** False if address discovery on the Sentinel port needs no login. */

@@ -189,8 +189,17 @@ export interface ClusterMap {
   readonly abandoned?: readonly AbandonedGroup[];
   /** Increases with each attempt to restore the slots of abandoned groups [A3]. */
   readonly recoveryRound?: number;
-  /** Set in a cluster that a split has created: its id, which overrides that of the data directories, and its first nodes. */
-  readonly origin?: { readonly cluster: string; readonly founders: readonly NodeId[] };
+  /** Set in a cluster that a split has created. */
+  readonly origin?: Origin;
+}
+
+interface Origin {
+  /** The cluster's id, which overrides that of the data directories. */
+  readonly cluster: string;
+  /** The cluster's first nodes. */
+  readonly founders: readonly NodeId[];
+  /** The identities of the parent and then of its predecessors. Absent if the split ran below feature level 17. */
+  readonly ancestors?: readonly string[];
 }
 
 export type MapChange =

@@ -262,6 +262,8 @@ export const FEATURES = {
   firstVote: 17,
   /** LOCK.TICKET, and LOCK.CHECK in a script or transaction, do not confirm a hold whose session is ending. */
   endingHolds: 17,
+  /** Nodes name their cluster's identity, and a split records that of the parent. PAXOS.IDENTITY exists. */
+  clusterIdentity: 17,
 } as const;
 
 /** The highest feature level that this build supports. */

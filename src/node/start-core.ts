@@ -86,6 +86,7 @@ export async function startCore(parts: CoreParts): Promise<StartedCore> {
       self: meta.nodeId,
       boot: folder.boot,
       cluster: meta.clusterId,
+      directoryId: meta.incarnation,
       version: VERSION,
       clients: {
         host: configuration.announceHost,

@@ -45,6 +45,8 @@ export interface RouterOptions {
   readonly awaitsRestore?: boolean;
   /** True if no earlier start of this node has taken part in a cluster. @default true only at the first boot */
   readonly startedEmpty?: boolean;
+  /** The random ID of the data directory. A standalone node has no transport that knows it. */
+  readonly directoryId?: string;
   /** PAXOS.STATUS reports this and the following options. */
   readonly cluster?: string;
   readonly version?: string;

@@ -6,6 +6,7 @@ import type { NodeId } from "../base/ids.ts";
 import { DATABASES } from "../base/limits.ts";
 import type { Clock } from "../base/ports.ts";
 import { incompleteRestore, restoreStatus } from "../cluster/status/restore-status.ts";
+import { IdentityView } from "../cluster/status/identity.ts";
 import { clusterIdOf } from "../cluster/status/status.ts";
 import { Voting } from "../cluster/members/voting.ts";
 import { AclLog } from "../commands/access/acl-log.ts";
@@ -54,6 +55,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     BigInt(clock.wallMs()) * 1000n + BigInt(Math.floor((clock.monotonicMs() % 1) * 1000));
   const keyCounters = new KeyCounters(node.hosted);
   const voting = new Voting(node);
+  const identity = new IdentityView(node);
   const locks = lockPort(node, {
     connection: (id) => server.connection(id),
     plans: options.locks,
@@ -70,6 +72,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     get cluster() {
       return clusterIdOf(node);
     },
+    identity: () => identity.current,
     sentinelMaster: configuration.sentinelMaster,
     sentinelAuth: configuration.sentinelAuth,
     rememberMasterName: (db, name) => {

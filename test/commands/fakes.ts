@@ -1,6 +1,7 @@
 /** A session and a server for commands to work on, without sockets, clocks or groups. */
 import { createHash } from "node:crypto";
 import { AclLog } from "../../src/commands/access/acl-log.ts";
+import { withoutIdentity } from "../../src/base/cluster-identity.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import type { Plan } from "../../src/commands/plan.ts";
 import { publish } from "../../src/commands/redis/pubsub.ts";
@@ -77,6 +78,7 @@ export function fakeServer(
     version: "0.1.0",
     nodeId: 1,
     cluster: "paxlock",
+    identity: () => withoutIdentity("paxlock"),
     sentinelMaster: "mymaster",
     sentinelAuth: true,
     rememberMasterName: () => undefined,

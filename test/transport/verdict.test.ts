@@ -53,7 +53,10 @@ function successorOf(copied: Copied): NodeOptions & { readonly roster: Roster } 
   const listed = Object.entries(copied).map(
     ([node, id]) => [Number(node), { id, isRemoved: false }] as const,
   );
-  const roster = { directories: new Map(), replaces: replacedEntries("blue", new Map(listed)) };
+  const roster = {
+    directories: new Map(),
+    replaces: replacedEntries({ name: "blue", identity: "0".repeat(32) }, new Map(listed)),
+  };
   return { roster, identity: { clusterId: "green" } };
 }
 

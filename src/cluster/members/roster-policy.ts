@@ -78,14 +78,19 @@ export class RosterPolicy {
 
 type Change = readonly [NodeId, MemberDirectory];
 
-function unrecordedMembers({ members, catalog, outbound }: NodeContext): Change[] {
+function unrecordedMembers(context: NodeContext): Change[] {
+  const { self, members, catalog, outbound, options } = context;
   const { directories } = catalog.roster;
+  // A standalone node needs the roster only for its cluster's identity.
+  const ownId =
+    context.group(0).summary.level >= FEATURES.clusterIdentity ? options.directoryId : undefined;
+  const directoryOf = (node: NodeId): string | null =>
+    outbound.directoryOf(node) ?? (node === self ? (ownId ?? null) : null);
   // A member that was never met may know that the others have lost their data. Once they are in a roster, they
   // would doubt its rejection: see `isCredible`.
-  if (directories.size === 0 && members.some(({ id }) => outbound.directoryOf(id) === null))
-    return [];
+  if (directories.size === 0 && members.some(({ id }) => directoryOf(id) === null)) return [];
   return members.flatMap(({ id: node }): Change[] => {
-    const id = directories.has(node) ? null : outbound.directoryOf(node);
+    const id = directories.has(node) ? null : directoryOf(node);
     return id === null ? [] : [[node, { id, isRemoved: false }]];
   });
 }

@@ -1,9 +1,12 @@
-/** PAXOS.STATUS and PAXOS.HEALTH. */
-import { notAMember, unreachableFrom } from "../../admin/errors.ts";
+/** PAXOS.STATUS, PAXOS.HEALTH and PAXOS.IDENTITY. */
+import { NO_IDENTITY_YET, notAMember, unreachableFrom } from "../../admin/errors.ts";
+import { IDENTITY } from "../../admin/replies.ts";
 import { statusReply } from "../../admin/status.ts";
+import { identitiesOf } from "../../base/cluster-identity.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { ErrorReply } from "../../base/reply.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
+import { needsLogin } from "../access/acl-user.ts";
 import { isWord } from "../arguments.ts";
 import * as errors from "../error-replies.ts";
 import { answer } from "../plans.ts";
@@ -88,6 +91,30 @@ export const statusSpecs: readonly AdminSpec[] = [
       if (problem.cause === "no-leader") return answer(errors.NO_LEADER_HEARD);
       if (problem.cause === "users") return answer(errors.USERS_UNCONFIRMED);
       return answer(errors.nodeUnready(problem.text));
+    },
+  },
+  /** Needs no login, because a password must not go to a node before its cluster is known. */
+  {
+    ...ADMIN_METADATA,
+    name: "paxos.identity",
+    arity: 1,
+    onMove: "plain",
+    allowed: ["tenant", "catching-up", "no-majority"],
+    flags: ["noscript", "loading", "stale", "fast", "no_auth"],
+    summary:
+      "Returns the cluster's random identity, which is empty below feature level 17, its name, the identities of its predecessors, and the connection's user. Needs no login",
+    complexity: "O(1)",
+    since: "0.14.0",
+    level: FEATURES.clusterIdentity,
+    isAudited: () => false,
+    plan: (_args, session, server) => {
+      const cluster = server.identity();
+      const { identity, name } = cluster;
+      if (identity === "" && server.featureLevel() >= FEATURES.clusterIdentity)
+        return answer(NO_IDENTITY_YET);
+      const predecessors = identitiesOf(cluster).filter((each) => each !== identity);
+      const user = needsLogin(session, server) ? "" : session.user;
+      return answer(IDENTITY.encode({ identity, name, predecessors, user }));
     },
   },
 ];

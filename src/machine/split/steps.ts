@@ -9,13 +9,16 @@
  * that cluster's initial state (`seed.ts`). The leaving tenants and users are deleted only by `finish`, which follows the
  * removal of the leaving nodes, so those nodes never see their own users disappear.
  */
+import { identitiesOf } from "../../base/cluster-identity.ts";
 import type { GroupId, NodeId } from "../../base/ids.ts";
 import { namespaceOf, NAMESPACES } from "../../base/key-slots.ts";
 import { PACKET_BYTES_MAX } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
+import { identityOf, rosterOf } from "../cluster-identity.ts";
 import type { ActionNote, ClusterMap, ForeignPart, Split } from "../cluster-map.ts";
 import { foundedGroups, openMoves } from "../cluster-map.ts";
 import { mapRefusal } from "../error-replies.ts";
+import { FEATURES } from "../feature-level.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { storedMap } from "../moves/map-operations.ts";
 import type { Operation, OperationOf } from "../operation.ts";
@@ -155,10 +158,13 @@ function committed(
   const leaving = sideOf(keyspace, map, split, { cluster: edit.child, leaves: true });
   const members = edit.members.map(({ id, address, voter }) => ({ id, address, voter }));
   const voters = members.filter(({ voter }) => voter).map(({ id }) => id);
+  const parent = identityOf(edit.parent, map, rosterOf(keyspace.documents));
+  const namesParent = keyspace.level >= FEATURES.clusterIdentity && parent.identity !== "";
+  const ancestry = namesParent && { ancestors: identitiesOf(parent) };
   const childMap: ClusterMap = {
     ...without(map, staying, voters),
     moves: [],
-    origin: { cluster: edit.child, founders: split.nodes },
+    origin: { cluster: edit.child, founders: split.nodes, ...ancestry },
   };
   const seed = encodeSeed(keyspace, { map: childMap, members, scripts: host.loadedScripts() });
   if (seed.length > PACKET_BYTES_MAX) {
