@@ -9,7 +9,7 @@ import { Judge, TROUBLE_TEXTS } from "./judge.ts";
 import type { Link } from "./link.ts";
 import { Links } from "./links.ts";
 import { endWaits, Outage, stalledStreams } from "./outage.ts";
-import type { AgentPorts, Pipe, PipeEvents } from "./ports.ts";
+import type { AgentPorts, Conflict, Pipe, PipeEvents } from "./ports.ts";
 import { Relay } from "./relay.ts";
 import { Reporter } from "./reporter.ts";
 import type { SelfReport } from "./self-report.ts";
@@ -87,6 +87,7 @@ export class Agent {
       open: this.#links.open(),
       connections: this.#streams.size + this.#relays.size,
       spareAddresses: this.#links.spareAddresses(),
+      conflict: this.conflict,
     }));
     const ports: AgentPorts = {
       ...given,
@@ -141,6 +142,7 @@ export class Agent {
         this.#vacate("it belongs to another cluster");
         for (const stream of [...this.#streams.keys()])
           if (!stream.isNew) stream.close("the cluster has changed");
+        for (const relay of [...this.#relays]) relay.failed();
       },
     });
     this.#tick();
@@ -159,6 +161,10 @@ export class Agent {
   /** True while the nodes that the agent reaches have no majority. */
   get isInOutage(): boolean {
     return this.#outage.isActive;
+  }
+
+  get conflict(): Conflict | null {
+    return this.#links.conflict;
   }
 
   selfReport(): SelfReport {
@@ -180,8 +186,8 @@ export class Agent {
   }
 
   /** Replaces the configured addresses, which must not be empty. The old ones stay in use until a new one works. */
-  configure(addresses: readonly string[], followsNodes: boolean): void {
-    this.#links.configure(addresses, followsNodes);
+  configure(addresses: readonly string[], followsNodes: boolean, identity = ""): void {
+    this.#links.configure(addresses, followsNodes, identity);
     this.#updateLogin();
     this.#schedule(TICK_MS.busy);
   }
@@ -291,6 +297,11 @@ export class Agent {
   }
 
   #endWaits(nowMs: Millis): void {
+    for (const stream of this.#homeless.keys()) {
+      // No node can tell `--ready` why the agent does not serve.
+      const conflict = stream.isDiagnostic && stream.isNew ? this.conflict : null;
+      if (conflict !== null) stream.refuse(conflict.problem);
+    }
     if (this.#outage.isActive) return endWaits(this.#homeless, this.#links.open(), nowMs);
     for (const [stream, sinceMs] of this.#homeless) {
       if (nowMs - sinceMs < AGENT_PATIENCE_MS) break;

@@ -1,79 +1,77 @@
-/** Decides which cluster an agent uses. Using two clusters would give their locks two holders. */
-import type { Millis } from "../base/ids.ts";
-import { AGENT_PATIENCE_MS } from "../base/limits.ts";
-import type { Target } from "./target.ts";
-import { TIERS } from "./target.ts";
+/** Decides which cluster an agent uses [S11]. Using two clusters would give their locks two holders. */
+import type { ClusterIdentity, ClusterName } from "../base/cluster-identity.ts";
+import type { NodeId } from "../base/ids.ts";
+import { isDescendantOf } from "../base/lineage.ts";
 
-export class ClusterChoice {
-  /** At first, the cluster of the agent's earlier run, or else the first one that answers. */
-  id: string | null;
-  heardAtMs: Millis;
-  /** The clusters that have answered while the agent's own was ready. They are never used. */
-  readonly #foreign = new Set<string>();
-  /** The clusters that a node of the agent's own has become part of, and when that last happened. */
-  readonly #splitOff = new Map<string, Millis>();
-  /** For each other cluster, the period in which it has answered without a long pause. */
-  readonly #answering = new Map<string, { readonly sinceMs: Millis; readonly lastMs: Millis }>();
-
-  constructor(id: string | null, nowMs: Millis) {
-    this.id = id;
-    this.heardAtMs = nowMs;
-  }
-
-  splitOff(cluster: string, nowMs: Millis): void {
-    this.#splitOff.set(cluster, nowMs);
-    this.#foreign.delete(cluster);
-  }
-
-  /** True if most configured addresses lead to `cluster`, and none is linked to the agent's own. */
-  isConfiguredFor(cluster: string, targets: readonly Target[]): boolean {
-    const configured = targets.filter(({ isConfigured }) => isConfigured);
-    return shareOf(cluster, configured) > 1 / 2 && this.#ownStates(configured).length === 0;
-  }
-
-  /** Decides whether the agent leaves its cluster for another, of which a node has just answered. */
-  follows(cluster: string, targets: readonly Target[], nowMs: Millis): boolean {
-    const answeringMs = this.#noteAnswer(cluster, nowMs);
-    const ownStates = this.#ownStates(targets.filter(({ retiredAtMs }) => retiredAtMs === null));
-    const splitAtMs = this.#splitOff.get(cluster);
-    // A split gives its leaving nodes a new ID, one after another.
-    const isSplitting = nowMs - (splitAtMs ?? -Infinity) < AGENT_PATIENCE_MS;
-    if (ownStates.includes("ready") && !isSplitting) this.#foreign.add(cluster);
-    // A survivor of a lost cluster may still be running when its successor is restored.
-    if (ownStates.length > 0) return false;
-    const isReplaced = nowMs - this.heardAtMs >= AGENT_PATIENCE_MS && !this.#foreign.has(cluster);
-    // After a split, which the agent may have missed, a silent address can belong to the old cluster.
-    const configured = shareOf(
-      cluster,
-      targets.filter(({ isConfigured }) => isConfigured),
-    );
-    if (splitAtMs !== undefined) return configured === 1 || (isReplaced && configured > 1 / 2);
-    const learnt = targets.filter(({ tier }) => tier === TIERS.learnt);
-    if (shareOf(cluster, learnt) > 1 / 2) return isReplaced;
-    // Configured addresses are not dialled while learnt ones work, so another cluster can take them unnoticed. It must
-    // not win by answering first after an outage of the agent's own network.
-    if (learnt.length > 0 && answeringMs < AGENT_PATIENCE_MS) return false;
-    return isReplaced && configured > 1 / 2;
-  }
-
-  /** Returns for how long the cluster has been answering. */
-  #noteAnswer(cluster: string, nowMs: Millis): Millis {
-    const period = this.#answering.get(cluster);
-    const continues = period !== undefined && nowMs - period.lastMs < AGENT_PATIENCE_MS / 2;
-    const sinceMs = continues ? period.sinceMs : nowMs;
-    this.#answering.set(cluster, { sinceMs, lastMs: nowMs });
-    return nowMs - sinceMs;
-  }
-
-  #ownStates(targets: readonly Target[]): string[] {
-    return targets.flatMap(({ link }) =>
-      link?.status?.cluster === this.id ? [link.status.state] : [],
-    );
-  }
+/** What one listed address has last answered. It is *absent* if it now fails or is silent. */
+export interface Vote {
+  readonly cluster: ClusterIdentity | null;
+  readonly node: NodeId;
+  readonly isAbsent: boolean;
+  /** The names of the other clusters that were known when the node was last ready. */
+  readonly rivals: readonly string[];
 }
 
-function shareOf(cluster: string, targets: readonly Target[]): number {
-  return (
-    targets.filter((target) => target.cluster === cluster).length / Math.max(1, targets.length)
-  );
+export class ClusterChoice {
+  own: ClusterName | null;
+  /** False while the agent knows only a cluster that could never carry a stream. */
+  #isSettled: boolean;
+  #isTentative: boolean;
+  /** The names of the clusters that have answered beside the agent's own. They matter only without identities. */
+  readonly foreign = new Set<string>();
+
+  constructor(own: ClusterName | null, isTentative = false) {
+    [this.own, this.#isSettled, this.#isTentative] = [own, own !== null, isTentative];
+  }
+
+  /** Call this after a verdict, and whenever a node of the agent's cluster answers. */
+  use(cluster: ClusterName, carriesStreams: boolean): void {
+    [this.own, this.#isTentative] = [cluster, false];
+    this.#isSettled ||= carriesStreams;
+  }
+
+  isOwn(cluster: ClusterName | null): boolean {
+    if (cluster === null || cluster.identity !== this.own?.identity) return false;
+    return cluster.identity !== "" || cluster.name === this.own.name;
+  }
+
+  /** Also true in an upgrade, in which the nodes and the agent get the identity at slightly different times. */
+  mayBeOwn(cluster: ClusterName): boolean {
+    const lacksIdentity = cluster.identity === "" || this.own?.identity === "";
+    return lacksIdentity ? cluster.name === this.own?.name : this.isOwn(cluster);
+  }
+
+  /** Says whether `other` is the agent's first cluster or its own with a new identity (`same`), or replaces it (`next`). */
+  judge(other: ClusterIdentity, configured: Vote[], learnt: Vote[]): "same" | "next" | null {
+    const [{ own }, preferred] = [this, learnt.length > 0 ? learnt : configured];
+    const isFor = ({ cluster }: Vote): boolean =>
+      cluster?.identity === other.identity && cluster.name === other.name;
+    const share = (votes: readonly Vote[]): number => votes.filter(isFor).length / votes.length;
+    if (own === null || (!this.#isSettled && other.identity !== "")) {
+      // Half of the addresses suffice if the others are absent, so that an agent with two survives the loss of one.
+      const present = configured.filter((vote) => isFor(vote) || !vote.isAbsent);
+      if (share(present) <= 1 / 2 || !configured.some(isFor)) return null;
+      return share(configured) >= 1 / 2 || other.identity === "" ? "same" : null;
+    }
+    if (this.#isTentative && [...configured, ...learnt].every(isFor)) return "next";
+    const isByName = own.identity === "";
+    if (!isByName && other.replaces.includes(own.identity)) return "next";
+    if (isByName && other.name === own.name) {
+      const answered = preferred.filter(({ cluster }) => cluster !== null);
+      return other.identity !== "" && share(answered) > 1 / 2 ? "same" : null;
+    }
+    // An absent node of the agent's cluster may return, unless a split has taken it.
+    const mayStay = ({ cluster, node, isAbsent, rivals }: Vote): boolean => {
+      if (!isAbsent) return cluster === null || this.isOwn(cluster);
+      const hasStayed = isByName ? rivals.includes(other.name) : !other.founders.includes(node);
+      return this.isOwn(cluster) && hasStayed;
+    };
+    if (isByName ? isDescendantOf(other.name, own.name) : other.ancestors.includes(own.identity))
+      return share(configured) > 1 / 2 && !configured.some(mayStay) ? "next" : null;
+    // Without identities, a restored cluster is one that has taken the place of the agent's own.
+    if (!isByName || [...configured, ...learnt].some(mayStay)) return null;
+    const isNamed = other.replaces.includes(own.name);
+    if (!isNamed && (other.identity !== "" || this.foreign.has(other.name))) return null;
+    return Math.max(share(preferred), isNamed ? share(configured) : 0) > 1 / 2 ? "next" : null;
+  }
 }

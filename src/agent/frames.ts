@@ -7,6 +7,7 @@
 import { parseEndpoint } from "../base/address.ts";
 import { unreachable } from "../base/assert.ts";
 import { ByteReader, ByteWriter } from "../base/bytes.ts";
+import type { ClusterIdentity } from "../base/cluster-identity.ts";
 import { STREAM_ID_BYTES } from "../base/command-name.ts";
 import type { Millis, NodeId, WallMillis } from "../base/ids.ts";
 import type { SelfReport } from "./self-report.ts";
@@ -250,8 +251,15 @@ export interface LeaderlessFrame {
   readonly isLeaderless: boolean;
 }
 
+/** Precedes a status that answers the agent's revision, and the first status after each change. Since revision 4. */
+export interface ClusterFrame {
+  readonly kind: "cluster";
+  readonly cluster: ClusterIdentity;
+}
+
 export type NodeFrame =
   | RevisionFrame
+  | ClusterFrame
   | LeaderlessFrame
   | OutFrame
   | PartFrame
@@ -282,6 +290,7 @@ const CODES = {
   tie: 14,
   follow: 11,
   nodes: 12,
+  cluster: 13,
   restamp: 17,
 };
 
@@ -290,6 +299,8 @@ const OUT_FLAGS = { isResumable: 1, isListening: 2, hasState: 4, hasCursor: 8, e
 export const HEADER_BYTES = 4;
 
 const PORT_MAX = 65_535;
+
+const TEXTS_MAX = 255;
 
 export function writeFrame(writer: ByteWriter, frame: AgentFrame | NodeFrame): void {
   const start = writer.length;
@@ -328,6 +339,9 @@ export function writeFrame(writer: ByteWriter, frame: AgentFrame | NodeFrame): v
       writer.text(frame.cluster);
       writeTexts(writer, frame.addresses);
       writeTexts(writer, frame.splitClusters);
+      break;
+    case "cluster":
+      writeCluster(writer, frame.cluster);
       break;
     case "follow":
     case "end":
@@ -411,6 +425,15 @@ function writeStatus(writer: ByteWriter, frame: StatusFrame): void {
   writer.u8(Number(frame.hasReceipts));
   writer.varint(frame.stamp);
   writer.varint(frame.stalledMs);
+}
+
+function writeCluster(writer: ByteWriter, cluster: ClusterIdentity): void {
+  writer.text(cluster.name);
+  writer.text(cluster.identity);
+  // The latest predecessors come first.
+  writeTexts(writer, cluster.replaces.slice(0, TEXTS_MAX));
+  writeTexts(writer, cluster.ancestors.slice(0, TEXTS_MAX));
+  writeSized(writer, Uint8Array.from(cluster.founders));
 }
 
 function writeTexts(writer: ByteWriter, texts: readonly string[]): void {
@@ -520,6 +543,7 @@ function readNodeFrame(reader: ByteReader): NodeFrame | null {
     return status && { kind: "heartbeat", status };
   }
   if (code === CODES.leaderless) return { kind: "leaderless", isLeaderless: readFlag(reader) };
+  if (code === CODES.cluster) return { kind: "cluster", cluster: readCluster(reader) };
   if (code === CODES.nodes) return readNodes(reader);
   if (code === CODES.status) return readStatus(reader);
   const handle = reader.varint();
@@ -578,13 +602,26 @@ function readStatus(reader: ByteReader): StatusFrame | null {
   };
 }
 
+function readCluster(reader: ByteReader): ClusterIdentity {
+  return {
+    name: reader.text(),
+    identity: reader.text(),
+    replaces: readTexts(reader),
+    ancestors: readTexts(reader),
+    founders: Array.from(readSized(reader)),
+  };
+}
+
+function readTexts(reader: ByteReader): string[] {
+  return Array.from({ length: reader.u8() }, () => reader.text());
+}
+
 function readNodes(reader: ByteReader): NodesFrame | null {
-  const readTexts = (): string[] => Array.from({ length: reader.u8() }, () => reader.text());
   const frame: NodesFrame = {
     kind: "nodes",
     cluster: reader.text(),
-    addresses: readTexts(),
-    splitClusters: readTexts(),
+    addresses: readTexts(reader),
+    splitClusters: readTexts(reader),
   };
   return frame.addresses.every((address) => parseEndpoint(address).ok) ? frame : null;
 }

@@ -1,5 +1,7 @@
 /** The agent's side of one link: it carries the frames of streams, and measures how the node responds. */
 import { ByteWriter, latin1 } from "../base/bytes.ts";
+import type { ClusterIdentity } from "../base/cluster-identity.ts";
+import { withoutIdentity } from "../base/cluster-identity.ts";
 import type { Millis, WallMillis } from "../base/ids.ts";
 import type { AgentFrame, CloseFrame, NodesFrame, OutFrame, StatusFrame } from "./frames.ts";
 import {
@@ -55,6 +57,8 @@ export class Link<Stream extends LinkedStream> {
   readonly streams = new Map<number, Stream>();
   /** Null until the node has accepted the link. */
   status: StatusFrame | null = null;
+  /** Not null once the link has a status. */
+  cluster: ClusterIdentity | null = null;
   /** The revision of the frames that both sides know. It is final once the link has a status. */
   revision: number = REVISIONS.v0_11;
   /** The latest answer to {@link requestNodes}. */
@@ -264,6 +268,8 @@ export class Link<Stream extends LinkedStream> {
       this.send({ kind: "revision", latest: LATEST_REVISION });
     } else if (frame.kind === "leaderless") {
       this.#ledAtMs = frame.isLeaderless ? Infinity : this.heardAtMs;
+    } else if (frame.kind === "cluster") {
+      this.cluster = frame.cluster;
     } else if (frame.kind === "nodes") {
       this.nodes = frame;
       this.#owner.nodesCame();
@@ -279,6 +285,12 @@ export class Link<Stream extends LinkedStream> {
   };
 
   #statusCame(status: StatusFrame, isHeartbeat: boolean): void {
+    if (this.revision < REVISIONS.v0_14) {
+      if (this.cluster?.name !== status.cluster) this.cluster = withoutIdentity(status.cluster);
+    } else if (this.cluster === null) {
+      // The node has sent this before it knew the agent's revision, and will send another.
+      return;
+    }
     const previous = this.status;
     if (previous === null) this.#acceptedAtMs = this.heardAtMs;
     this.status = status;

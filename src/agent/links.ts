@@ -2,16 +2,20 @@
  * Keeps links to a few nodes of one cluster. Each agent ranks the addresses at random, and links to the first ones
  * that work, so agents spread over the nodes.
  */
+import type { ClusterIdentity } from "../base/cluster-identity.ts";
+import { describeCluster, identitiesOf } from "../base/cluster-identity.ts";
 import type { Millis } from "../base/ids.ts";
 import { AGENT_PATIENCE_MS } from "../base/limits.ts";
 import type { AddressList } from "./address-list.ts";
+import type { Vote } from "./cluster-choice.ts";
 import { ClusterChoice } from "./cluster-choice.ts";
+import { conflictOf } from "./conflict.ts";
 import type { StatusFrame } from "./frames.ts";
 import type { LinkedStream } from "./link.ts";
 import { Link } from "./link.ts";
-import type { AgentPorts } from "./ports.ts";
+import type { AgentPorts, Conflict } from "./ports.ts";
 import type { Target } from "./target.ts";
-import { arrangeTargets, markDuplicates, TIERS } from "./target.ts";
+import { arrangeTargets, markDuplicates, TIERS, votesOf } from "./target.ts";
 
 /** One link is in use. The others are ready, because a TLS handshake during a failover would cost the nodes too much. */
 const LINKS_WANTED = 3;
@@ -38,7 +42,10 @@ export class Links<Stream extends LinkedStream> {
   readonly #ports: AgentPorts;
   readonly #owner: LinksOwner<Stream>;
   readonly #addresses: AddressList;
-  readonly #cluster: ClusterChoice;
+  readonly #choice: ClusterChoice;
+  /** What a node of the agent's cluster has last said about it. Null until one has answered. */
+  #cluster: ClusterIdentity | null = null;
+  #reportedConflict: string | null = null;
   /** In the order of preference. */
   #targets: readonly Target<Stream>[] = [];
   /** True once a cluster has had receipts. A node of an older release cannot be one of its members. */
@@ -48,26 +55,38 @@ export class Links<Stream extends LinkedStream> {
     this.#ports = ports;
     this.#owner = owner;
     this.#addresses = addresses;
-    this.#cluster = new ClusterChoice(addresses.knownCluster, ports.clock.monotonicMs());
-    this.#hasHadReceipts = addresses.knownCluster !== null;
+    this.#choice = new ClusterChoice(addresses.firstCluster, addresses.isFirstTentative);
+    this.#hasHadReceipts = addresses.firstCluster !== null;
     this.#arrange();
   }
 
-  configure(addresses: readonly string[], followsNodes: boolean): void {
-    this.#addresses.configure(addresses, followsNodes);
+  configure(addresses: readonly string[], followsNodes: boolean, identity: string): void {
+    const isCorrected =
+      this.#cluster === null && ![this.#addresses.identity, ""].includes(identity);
+    this.#addresses.configure(addresses, followsNodes, identity);
+    if (isCorrected) {
+      this.#choice.use({ name: "", identity }, true);
+      this.#hasHadReceipts = true;
+      this.#addresses.confirmIdentity();
+    } else this.#confirmIdentity();
     this.#arrange();
   }
 
   /** True while the configuration may be that of another cluster than the one in use. */
   get mayMeanOtherCluster(): boolean {
-    return this.#cluster.id !== null && !this.#addresses.isConfirmed;
+    const { isConfirmed, isIdentityConfirmed } = this.#addresses;
+    return this.#choice.own !== null && !(isConfirmed && isIdentityConfirmed);
+  }
+
+  get conflict(): Conflict | null {
+    return conflictOf(this.#choice, this.#addresses, this.#targets);
   }
 
   /** Returns the links that can carry streams, in the order of preference. */
   open(): Link<Stream>[] {
     const [distinct, duplicates]: [Link<Stream>[], Link<Stream>[]] = [[], []];
-    for (const { link, isDuplicate } of this.#targets) {
-      if (link?.status?.hasReceipts === true && link.status.cluster === this.#cluster.id)
+    for (const { link, isDuplicate, isOwn } of this.#targets) {
+      if (link?.status?.hasReceipts === true && isOwn)
         (isDuplicate ? duplicates : distinct).push(link);
     }
     return distinct.concat(duplicates);
@@ -88,11 +107,11 @@ export class Links<Stream extends LinkedStream> {
 
   /** Returns the address of a node that serves clients, but cannot carry streams. */
   relayAddress(nowMs: Millis): string | null {
-    const serves = ({ link, isOlderRelease, isConfigured }: Target<Stream>): boolean => {
+    const serves = ({ link, isOlderRelease, isConfigured, isOwn }: Target<Stream>): boolean => {
       if (link !== null && link.silentMs(nowMs) >= DOUBT_MS) return false;
       const status = link?.status ?? null;
       if (status === null) return isOlderRelease && isConfigured && !this.#hasHadReceipts;
-      return status.state === "ready" && !status.hasReceipts && status.cluster === this.#cluster.id;
+      return status.state === "ready" && !status.hasReceipts && isOwn;
     };
     return this.#targets.find(serves)?.address ?? null;
   }
@@ -114,7 +133,11 @@ export class Links<Stream extends LinkedStream> {
 
   /** Dials and closes links. Returns false if it should be called again soon. */
   maintain(nowMs: Millis): boolean {
+    // The failure of an address can decide the choice.
+    if (this.#owner.current() === null)
+      for (const target of this.#targets) this.#consider(target, nowMs);
     this.#learn();
+    this.#reportConflict();
     this.#retireUnlisted(nowMs);
     markDuplicates(this.#targets, (target) => this.#isInUse(target));
     const hasNode = this.#owner.current() !== null;
@@ -152,12 +175,12 @@ export class Links<Stream extends LinkedStream> {
 
   /** Takes the list of the node in use. Nodes notice a change at different times, so their lists are not mixed. */
   #learn(): void {
-    const [addresses, cluster] = [this.#addresses, this.#cluster.id];
-    if (!addresses.followsNodes || cluster === null) return;
-    const open = this.open();
+    const [addresses, cluster] = [this.#addresses, this.#choice.own];
+    if (cluster === null || this.#cluster === null) return;
+    const open = addresses.followsNodes ? this.open() : [];
     for (const link of open) link.requestNodes();
     const sources = open.filter(
-      ({ nodes, status }) => nodes?.cluster === cluster && status?.state !== "unready",
+      ({ nodes, status }) => nodes?.cluster === cluster.name && status?.state !== "unready",
     );
     const nodes =
       (sources.find((link) => link === this.#owner.current()) ?? sources[0])?.nodes ?? null;
@@ -173,7 +196,7 @@ export class Links<Stream extends LinkedStream> {
       (target) => target.tier !== TIERS.unlisted && this.#isProven(target, nowMs),
     );
     for (const target of unlisted) {
-      if (hasSuccessor || this.#cluster.id === null) target.retiredAtMs ??= nowMs;
+      if (hasSuccessor || this.#choice.own === null) target.retiredAtMs ??= nowMs;
       if (target.retiredAtMs === null || this.#isNeeded(target)) continue;
       target.closeLink();
       this.#targets = this.#targets.filter((other) => other !== target);
@@ -195,8 +218,10 @@ export class Links<Stream extends LinkedStream> {
       } else if (link.silentMs(nowMs) >= AGENT_PATIENCE_MS) {
         link.fail(`no reply for ${AGENT_PATIENCE_MS / 1000} seconds`);
         this.#owner.silent(target.address);
-      } else if (proven >= LINKS_WANTED && !this.#isNeeded(target)) target.closeLink();
-      else if (isWanted && target.isDuplicate && !this.#isInUse(target)) {
+      } else if (proven >= LINKS_WANTED && !this.#isNeeded(target)) {
+        target.closeLink();
+        target.cluster = null;
+      } else if (isWanted && target.isDuplicate && !this.#isInUse(target)) {
         if (nowMs >= target.replaceAtMs || link.silentMs(nowMs) >= DOUBT_MS) {
           target.dropDuplicate(!this.#addresses.learnt.includes(target.address));
           this.#dial(target);
@@ -215,12 +240,8 @@ export class Links<Stream extends LinkedStream> {
     }
   }
 
-  #works({ link }: Target, nowMs: Millis): boolean {
-    return (
-      link?.status?.state === "ready" &&
-      link.status.cluster === this.#cluster.id &&
-      link.silentMs(nowMs) < DOUBT_MS
-    );
+  #works({ link, isOwn }: Target, nowMs: Millis): boolean {
+    return link?.status?.state === "ready" && isOwn && link.silentMs(nowMs) < DOUBT_MS;
   }
 
   /** True if the link could take over every stream, and so may displace another. */
@@ -268,49 +289,85 @@ export class Links<Stream extends LinkedStream> {
   }
 
   #checkCluster(target: Target<Stream>, link: Link<Stream>, previous: StatusFrame | null): void {
-    const { cluster = "", state } = link.status ?? {};
-    const [choice, nowMs] = [this.#cluster, link.heardAtMs];
+    const [{ cluster, status }, choice, wasOwn] = [link, this.#choice, target.isOwn];
+    if (cluster === null || status === null) return;
     // A node that is still joining may not know its cluster.
-    if (previous?.cluster !== choice.id && cluster !== choice.id && state !== "ready") return;
-    if (choice.id === null && !target.isConfigured) return;
-    const own = (choice.id ??= cluster);
-    target.cluster = cluster;
-    if (cluster !== own) {
-      const hasSplit = previous?.cluster === own;
-      if (hasSplit) choice.splitOff(cluster, nowMs);
-      if (
-        target.isConfigured &&
-        this.#addresses.mayHaveLeftFor(cluster) &&
-        choice.isConfiguredFor(cluster, this.#targets)
-      ) {
-        choice.splitOff(cluster, nowMs);
-        this.#returnToConfigured();
-      }
-      if (!choice.follows(cluster, this.#targets, nowMs)) {
-        const problem = `it belongs to cluster ${cluster}, but this agent uses cluster ${own}`;
-        if (hasSplit) link.fail(problem);
-        else this.#report(target, problem);
-        return;
-      }
-      choice.id = cluster;
-      this.#addresses.forget();
-      this.#arrange();
-      this.#ports.report({ kind: "cluster-changed", from: own, to: cluster });
-      this.#owner.clusterChanged();
+    if (status.state !== "ready" && cluster.identity === "" && !wasOwn && !choice.isOwn(cluster))
+      return;
+    [target.cluster, target.node] = [cluster, status.node];
+    this.#consider(target, link.heardAtMs);
+    const { own } = choice;
+    if (own === null) return;
+    const mayStay = wasOwn && previous?.hasReceipts === true;
+    target.isOwn = mayStay ? choice.mayBeOwn(cluster) : choice.isOwn(cluster);
+    if (target.isOwn) return this.#reached(target, cluster, status);
+    if (this.#targets.some((other) => this.#works(other, link.heardAtMs)))
+      choice.foreign.add(cluster.name);
+    const problem = `it belongs to cluster ${describeCluster(cluster)}, but this agent uses cluster ${describeCluster(own)}`;
+    if (this.#isInUse(target)) link.fail(problem);
+    else if (own.identity !== "" || !choice.mayBeOwn(cluster)) this.#report(target, problem);
+  }
+
+  /** Changes to the cluster of `target` if the rules say so. */
+  #consider(target: Target<Stream>, nowMs: Millis): void {
+    const { cluster, link } = target;
+    const [choice, earlier] = [this.#choice, this.#choice.own];
+    if (cluster === null || !link?.status || link.cluster !== cluster) return;
+    if (choice.isOwn(cluster)) return;
+    const votes = (isListed: (target: Target) => boolean): Vote[] =>
+      votesOf(this.#targets.filter(isListed), nowMs, DOUBT_MS);
+    const configured = votes(({ isConfigured }) => isConfigured);
+    const learnt = votes(({ tier }) => tier === TIERS.learnt);
+    const verdict = choice.judge(cluster, configured, learnt);
+    if (verdict === null) return this.#reportMinority(target, configured);
+    choice.use(cluster, link.status.hasReceipts);
+    for (const other of this.#targets) {
+      const isKept = verdict === "same" && other.isOwn && other.link?.status?.hasReceipts === true;
+      other.isOwn = isKept || choice.isOwn(other.link?.status ? other.link.cluster : null);
     }
-    choice.heardAtMs = nowMs;
+    this.#reached(target, cluster, link.status);
+    if (verdict === "same" || earlier === null) return;
+    this.#addresses.forget();
+    this.#arrange();
+    const [from, to] = [describeCluster(earlier), describeCluster(cluster)];
+    this.#ports.report({ kind: "cluster-changed", from, to });
+    this.#owner.clusterChanged();
+  }
+
+  #reached(
+    target: Target<Stream>,
+    cluster: ClusterIdentity,
+    { hasReceipts, state }: StatusFrame,
+  ): void {
+    if (cluster.identity === "" && state === "ready") target.rivals = [...this.#choice.foreign];
+    if (this.#choice.isOwn(cluster)) this.#choice.use((this.#cluster = cluster), hasReceipts);
+    this.#confirmIdentity();
     if (target.isConfigured) this.#addresses.confirm();
-    this.#hasHadReceipts ||= link.status?.hasReceipts === true;
+    this.#hasHadReceipts ||= hasReceipts;
     target.problem = null;
   }
 
-  /** Learnt nodes must not keep the agent on the wrong side of a split. */
-  #returnToConfigured(): void {
-    this.#addresses.forget();
-    this.#arrange();
-    const others = this.#targets.filter(({ isConfigured }) => !isConfigured);
-    this.#targets = this.#targets.filter(({ isConfigured }) => isConfigured);
-    for (const { link } of others) link?.fail("a split has separated it from the configured nodes");
+  #confirmIdentity(): void {
+    const [cluster, { identity, isIdentityConfirmed }] = [this.#cluster, this.#addresses];
+    if (cluster !== null && !isIdentityConfirmed && identitiesOf(cluster).includes(identity))
+      this.#addresses.confirmIdentity();
+  }
+
+  #reportConflict(): void {
+    const { conflict } = this;
+    if (conflict !== null && conflict.problem !== this.#reportedConflict)
+      this.#ports.report({ kind: "conflict", ...conflict });
+    this.#reportedConflict = conflict?.problem ?? null;
+  }
+
+  /** Explains why an agent without a cluster does not use a node, once all addresses have answered or failed. */
+  #reportMinority(target: Target<Stream>, votes: readonly Vote[]): void {
+    if (this.#choice.own !== null) return;
+    if (votes.every(({ cluster, isAbsent }) => cluster !== null || isAbsent))
+      this.#report(
+        target,
+        "no majority of the addresses leads to its cluster; remove the others, or set cluster-identity",
+      );
   }
 
   #report(target: Target<Stream>, problem: string): void {

@@ -27,6 +27,12 @@ export interface PipeEvents {
   failed(problem: string): void;
 }
 
+/** The agent's `files` have changed to another cluster, or else most of its `addresses` have come to lead to one. */
+export interface Conflict {
+  readonly cause: "files" | "addresses";
+  readonly problem: string;
+}
+
 /** Something that an operator should find in the agent's log. */
 export type AgentEvent =
   /** The agent now uses another node. `reason` is about `from`, which is null for the first node. */
@@ -42,9 +48,10 @@ export type AgentEvent =
   | { readonly kind: "outage" }
   /** The cluster has no receipts yet, so new connections are relayed, and close when their node fails. */
   | { readonly kind: "relaying"; readonly address: string }
-  /** The addresses now lead to another cluster. All connections are closed. */
+  | ({ readonly kind: "conflict" } & Conflict)
+  /** The agent has changed to a successor of its cluster. All connections are closed. */
   | { readonly kind: "cluster-changed"; readonly from: string; readonly to: string }
-  /** The cluster has announced other nodes. Pass `known` to the agent's next run. */
+  /** The agent has learnt its cluster's identity, or other nodes. Pass `known` to the agent's next run. */
   | { readonly kind: "nodes-learnt"; readonly known: KnownNodes }
   /** The agent has closed a connection that the application was still using. Reported for each connection. */
   | { readonly kind: "connection-closed"; readonly reason: string };

@@ -3,7 +3,7 @@ import type { Millis, NodeId } from "../base/ids.ts";
 import { REVISIONS } from "./frames.ts";
 import type { Link, LinkedStream } from "./link.ts";
 import { OUTAGE_TEXT } from "./outage.ts";
-import type { AgentEvent, AgentPorts } from "./ports.ts";
+import type { AgentEvent, AgentPorts, Conflict } from "./ports.ts";
 import type { SelfReport } from "./self-report.ts";
 
 /** The shortest interval between reports. The first one waits as long, so that the agent has all its links by then. */
@@ -18,6 +18,7 @@ type AnyLink = Pick<Link<LinkedStream>, "status" | "revision" | "silentMs" | "se
 
 export interface Situation extends Pick<SelfReport, "connections" | "spareAddresses"> {
   readonly current: AnyLink | null;
+  readonly conflict: Conflict | null;
   /** The links to the agent's own cluster. Only these may receive its login. */
   readonly open: readonly AnyLink[];
 }
@@ -53,7 +54,7 @@ export class Reporter {
   report(): SelfReport {
     const ports = this.#ports;
     const nowMs = ports.clock.monotonicMs();
-    const { current, open, connections, spareAddresses } = this.#situation();
+    const { current, open, connections, spareAddresses, conflict } = this.#situation();
     const usable = open.flatMap((link) =>
       link.status?.state === "ready" && link.silentMs(nowMs) < SILENT_MS ? link.status.node : [],
     );
@@ -66,8 +67,8 @@ export class Reporter {
       connections,
       usableNodes: [...new Set(usable)].sort((one, other) => one - other),
       spareAddresses,
-      problem: this.#problem?.text ?? "",
-      problemAgeMs: Math.floor(nowMs - (this.#problem?.atMs ?? nowMs)),
+      problem: conflict?.problem ?? this.#problem?.text ?? "",
+      problemAgeMs: conflict !== null ? 0 : Math.floor(nowMs - (this.#problem?.atMs ?? nowMs)),
     };
   }
 

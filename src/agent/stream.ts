@@ -9,6 +9,8 @@ import type { InputTotal } from "./input-log.ts";
 import { InputLog } from "./input-log.ts";
 import type { Link, LinkedStream } from "./link.ts";
 import type { AgentPorts, Pipe, PipeEvents } from "./ports.ts";
+import { bytesOf } from "./reply-line.ts";
+import { printable } from "./self-report.ts";
 import type { OutputTotal } from "./stream-output.ts";
 import { StreamOutput } from "./stream-output.ts";
 
@@ -248,6 +250,12 @@ export class Stream implements PipeEvents, LinkedStream {
     if (reason !== null && !this.#hasInputEnded)
       this.#owner.ports.report({ kind: "connection-closed", reason });
     this.#owner.closed(this);
+  }
+
+  /** Answers the first command of a new stream with an error, and closes the connection. */
+  refuse(problem: string): void {
+    this.#pipe.write(bytesOf(`-ERR ${printable(problem, problem.length)}\r\n`));
+    this.close(null);
   }
 
   /** Ends the stream without closing its connection. Returns the input that it has kept. */

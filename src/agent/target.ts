@@ -1,7 +1,9 @@
 /** One address of an agent, with its link or the time of its next dial. */
 import { backOff } from "../base/backoff.ts";
-import type { Millis } from "../base/ids.ts";
+import type { ClusterIdentity } from "../base/cluster-identity.ts";
+import type { Millis, NodeId } from "../base/ids.ts";
 import type { AddressList } from "./address-list.ts";
+import type { Vote } from "./cluster-choice.ts";
 import type { Link, LinkedStream } from "./link.ts";
 import type { Pipe } from "./ports.ts";
 
@@ -40,8 +42,13 @@ export class Target<Stream extends LinkedStream = LinkedStream> {
   isDuplicate = false;
   /** The links in a row that were replaced for that reason. */
   duplicates = 0;
-  /** The cluster that the node has last named. */
-  cluster: string | null = null;
+  /** The cluster and the node that have last answered. A failure leaves them unchanged. */
+  cluster: ClusterIdentity | null = null;
+  node: NodeId = 0;
+  /** See {@link Vote.rivals}. */
+  rivals: readonly string[] = [];
+  /** True if the link leads to the agent's cluster. */
+  isOwn = false;
   /** The problem that was last reported. */
   problem: string | null = null;
   /** True if the node last replied that it has no links. */
@@ -83,6 +90,7 @@ export class Target<Stream extends LinkedStream = LinkedStream> {
     if (isDue && mayBeBalancer && this.link !== null) {
       this.#parked.push(this.link.park());
       this.link = null;
+      this.isOwn = false;
     } else this.closeLink();
     // Parking counts in full even if it ends early, so that a node at `maxclients` is not filled again.
     this.duplicates += this.duplicates === byChance ? parked + 1 : this.hasParked ? 0 : 1;
@@ -97,7 +105,20 @@ export class Target<Stream extends LinkedStream = LinkedStream> {
     this.closeParked();
     this.link?.close();
     this.link = null;
+    this.isOwn = false;
   }
+}
+
+/** Returns one vote per address. An address is absent once it has failed, or has been silent for `silentMs`. */
+export function votesOf(targets: readonly Target[], nowMs: Millis, silentMs: Millis): Vote[] {
+  const votes = new Map<string, Vote>();
+  for (const { address, cluster, node, rivals, failures, link } of targets) {
+    const isAbsent = failures > 0 || (link?.silentMs(nowMs) ?? 0) >= silentMs;
+    const first = votes.get(address);
+    if (first === undefined || (cluster !== null && (first.cluster === null || first.isAbsent)))
+      votes.set(address, { cluster, node, isAbsent, rivals });
+  }
+  return [...votes.values()];
 }
 
 /** Returns a target for each listed address and all `earlier` ones, in the order of preference. */
@@ -141,7 +162,7 @@ export function markDuplicates(
   const nodes = new Set<string>();
   for (const target of [...targets].sort((one, other) => precedence(one) - precedence(other))) {
     const status = target.link?.status ?? null;
-    const node = status === null ? null : `${status.node} ${status.cluster}`;
+    const node = status === null ? null : `${status.node} ${status.cluster} ${target.isOwn}`;
     target.isDuplicate = node !== null && nodes.has(node);
     if (node !== null) nodes.add(node);
   }

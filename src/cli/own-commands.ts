@@ -106,6 +106,14 @@ export const AGENT_COMMAND = {
       repeats: true,
     },
     {
+      name: "cluster-identity",
+      placeholder: "digits",
+      meaning:
+        "Uses only the cluster with this identity, which PAXOS.IDENTITY returns, and its successors after a restore or split.",
+      default:
+        "cluster-identity in the --config file, or else the cluster of the earlier run, or else that of most addresses",
+    },
+    {
       name: "follow-nodes",
       meaning:
         "Also uses the nodes that the cluster announces. Needs TLS. Leave it off behind NAT or a tunnel. In the --config file, write: follow-nodes yes",
@@ -113,8 +121,10 @@ export const AGENT_COMMAND = {
     {
       name: "nodes-file",
       placeholder: "path",
-      meaning: "Where --follow-nodes keeps the nodes across a restart.",
-      default: "known-nodes.json in $STATE_DIRECTORY, or else beside the --config file",
+      meaning:
+        "Where the agent keeps its cluster's identity, and the followed nodes, across a restart.",
+      default:
+        "known-nodes.json in $STATE_DIRECTORY, or else beside the --config file; unless that is agent.conf, its name is prepended",
     },
     { ...USER_OPTION, default: "none, or the default user if a password is given" },
     {
@@ -138,7 +148,7 @@ export const AGENT_COMMAND = {
     {
       name: "ready",
       meaning:
-        "Starts no agent. Waits until the agent with the same port or socket serves requests as the configured user, and exits with 1 if it does not.",
+        "Starts no agent. Waits until the agent with the same port or socket serves requests as the configured user in the configured cluster, and exits with 1 if it does not.",
     },
     {
       name: "check-install",

@@ -54,6 +54,10 @@ export function loadNodeConfiguration(argv: readonly string[]): Configuration {
   }
   if (client.metricsAddress !== undefined)
     throw new UsageError(`${configFile} sets metrics-address, which is for agents; use http-port`);
+  if (client.clusterIdentity !== undefined)
+    throw new UsageError(
+      `${configFile} sets cluster-identity, which is for agents; use cluster-id`,
+    );
   if (history.some(needsLauncher)) {
     throw new UsageError(
       "--history embedded works only with paxlock local (for one node, add --nodes 1); otherwise give a postgres:// URL",

@@ -1,4 +1,5 @@
 /** The lines of a configuration file that are not options of a node, and so have no environment variable. */
+import { IDENTITY_DIGITS, isIdentity } from "../base/cluster-identity.ts";
 import type { FileLine } from "./config-file.ts";
 import { fromBytes } from "./values.ts";
 
@@ -13,6 +14,8 @@ export interface ClientDefaults {
   readonly allowsRemote?: boolean;
   /** The default of the agent's `--metrics-address`. */
   readonly metricsAddress?: string;
+  /** The default of the agent's `--cluster-identity`. */
+  readonly clusterIdentity?: string;
 }
 
 export const NO_CLIENT_DEFAULTS: ClientDefaults = { address: "", user: "" };
@@ -36,6 +39,7 @@ export const DIRECTIVE_NAMES: readonly string[] = [
   "unixsocket",
   "allow-remote",
   "metrics-address",
+  "cluster-identity",
 ];
 
 const PATH_BASES: readonly string[] = ["config-file", "working-directory"];
@@ -61,12 +65,15 @@ export function takeDirectives(lines: readonly FileLine[]): FileDirectives {
     if (name === "paths-relative-to" && !PATH_BASES.includes(value)) {
       return bad(`must set ${name} to ${PATH_BASES.join(" or ")}`);
     }
+    if (name === "cluster-identity" && !isIdentity(value))
+      return bad(`must set ${name} to the ${IDENTITY_DIGITS} digits that PAXOS.IDENTITY returns`);
     if (name === "unixsocket" && values.length > 1) {
       return bad(`gives ${name} several values; quote a path that contains spaces`);
     }
     found.set(name, value);
   }
   const metricsAddress = found.get("metrics-address");
+  const clusterIdentity = found.get("cluster-identity");
   const unixSocket = found.get("unixsocket");
   return {
     ok: true,
@@ -74,6 +81,7 @@ export function takeDirectives(lines: readonly FileLine[]): FileDirectives {
       address: found.get("address") ?? "",
       user: found.get("user") ?? "",
       ...(metricsAddress !== undefined && { metricsAddress }),
+      ...(clusterIdentity !== undefined && { clusterIdentity }),
       ...(found.get("follow-nodes")?.toLowerCase() === "yes" && { followsNodes: true }),
       ...(unixSocket !== undefined && { unixSocket }),
       ...(found.get("allow-remote")?.toLowerCase() === "yes" && { allowsRemote: true }),

@@ -256,7 +256,7 @@ suite("agent: moving", (test) => {
   });
 });
 
-suite("agent: clusters", (test) => {
+suite("agent: clusters without an identity", (test) => {
   test("a node of another cluster is never used, even if all others fail", () => {
     const { cluster, agent, client } = started((node, index) => void (node.isUp = index > 0));
     const foreign = cluster.node("node0");
@@ -334,7 +334,7 @@ suite("agent: clusters", (test) => {
   test("after a split, the agent stays with its cluster if it lists one of its nodes", () => {
     const { cluster, agent, client } = started();
     const leaving = agent.node;
-    leaving.become({ cluster: "two" });
+    leaving.become({ cluster: "one-split1" });
     cluster.pass(1_500);
     client.send("b");
     cluster.pass(10_000);
@@ -346,8 +346,10 @@ suite("agent: clusters", (test) => {
   /** Splits off the nodes to which the agent has links, and `further` others. */
   function splitOffLinked(size: number, further: number) {
     const { cluster, agent } = started(undefined, size);
+    cluster.pass(1_000);
     const staying = cluster.nodes.filter(({ isConnected }) => !isConnected).slice(further);
-    for (const node of cluster.nodes) if (!staying.includes(node)) node.become({ cluster: "two" });
+    for (const node of cluster.nodes)
+      if (!staying.includes(node)) node.become({ cluster: "one-split1" });
     return { cluster, agent, staying };
   }
 
@@ -371,10 +373,11 @@ suite("agent: clusters", (test) => {
 
   test("an agent that has missed a split does not join the other half during an outage", () => {
     const { cluster, agent } = started(undefined, 6);
+    cluster.pass(1_000);
     const staying = cluster.nodes.filter(({ isConnected }) => isConnected);
     for (const node of cluster.nodes) {
       if (staying.includes(node)) node.kill();
-      else node.become({ cluster: "two" });
+      else node.become({ cluster: "one-split1" });
     }
     cluster.pass(3 * AGENT_PATIENCE_MS);
 
@@ -385,7 +388,7 @@ suite("agent: clusters", (test) => {
     const { cluster, agent } = started();
     cluster.nodes[0]?.kill();
     for (const node of cluster.nodes.slice(1)) {
-      node.become({ cluster: "two" });
+      node.become({ cluster: "one-split1" });
       cluster.pass(AGENT_PATIENCE_MS + 3_000);
     }
 
@@ -403,7 +406,7 @@ suite("agent: clusters", (test) => {
   test("the agent follows a split that takes all its nodes, and closes its connections", () => {
     const { cluster, agent, client } = started();
     for (const node of cluster.nodes) {
-      node.become({ cluster: "two" });
+      node.become({ cluster: "one-split1" });
       cluster.pass(1_500);
     }
     const fresh = agent.connect("b");

@@ -16,11 +16,14 @@ import {
   LATEST_REVISION,
   LINK_ACCEPTED,
   LINK_REQUEST,
+  REVISIONS,
   writeFrame,
 } from "../../src/agent/frames.ts";
 import type { AgentEvent, Pipe, PipeEvents } from "../../src/agent/ports.ts";
 import { present } from "../../src/base/assert.ts";
 import { ByteWriter } from "../../src/base/bytes.ts";
+import type { ClusterIdentity } from "../../src/base/cluster-identity.ts";
+import { withoutIdentity } from "../../src/base/cluster-identity.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { EventQueue } from "../sim/event-queue.ts";
 import { NodeClock } from "../sim/host/node-clock.ts";
@@ -42,6 +45,8 @@ export class FakeNode {
   status: Pick<StatusFrame, "cluster" | "state" | "hasReceipts" | "stalledMs"> = {
     ...{ cluster: "one", state: "ready", hasReceipts: true, stalledMs: 0 },
   };
+  /** Only a node with heartbeats, at revision 4, names it. */
+  identity: Omit<ClusterIdentity, "name"> = withoutIdentity("");
   isOlderRelease = false;
   isUp = true;
   /** False for a node before 0.13.0. Set it before the agent starts. */
@@ -145,8 +150,15 @@ export class FakeNode {
   #link(reply: (bytes: Uint8Array) => void): (bytes: Uint8Array) => void {
     const splitter = new FrameSplitter(AGENT_FRAME_BYTES_MAX);
     const offsets = new Map<number, number>();
+    let [namesCluster, named] = [false, ""];
+    const cluster = (): NodeFrame => ({
+      kind: "cluster",
+      cluster: { ...this.identity, name: this.status.cluster },
+    });
     const send = (frame: NodeFrame): void => {
       const writer = new ByteWriter();
+      const isStatus = namesCluster && ["status", "heartbeat"].includes(frame.kind);
+      if (isStatus && named !== (named = JSON.stringify(cluster()))) writeFrame(writer, cluster());
       writeFrame(writer, frame);
       reply(writer.take());
     };
@@ -178,7 +190,10 @@ export class FakeNode {
         if (this.isDeaf) return true;
         this.frames.push(frame);
         if (frame.kind === "probe") report();
-        else if (frame.kind === "watch") ({ isWatched } = frame);
+        else if (frame.kind === "revision") {
+          namesCluster = this.revision >= REVISIONS.v0_14;
+          if (namesCluster) report();
+        } else if (frame.kind === "watch") ({ isWatched } = frame);
         else if (frame.kind === "follow") {
           this.#followers.push(send);
           if (this.#list !== null) send(this.#list);

@@ -63,6 +63,13 @@ const nodeFrame: fc.Arbitrary<NodeFrame> = fc.oneof(
     splitClusters: fc.array(textOf()),
   }),
   fc.record({ kind: kind("leaderless"), isLeaderless: fc.boolean() }),
+  fc.record({
+    kind: kind("cluster"),
+    cluster: fc.record({
+      ...{ name: textOf(), identity: textOf(), founders: fc.array(fc.nat(255)) },
+      ...{ replaces: fc.array(textOf()), ancestors: fc.array(textOf()) },
+    }),
+  }),
   fc.record({ kind: kind("part"), handle: number, bytes }),
   fc.record({
     ...{ kind: kind("close"), handle: number },

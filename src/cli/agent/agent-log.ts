@@ -12,7 +12,12 @@ export class AgentLog {
   /** For each reason that was logged recently, the connections that have closed since. */
   readonly #unlogged = new Map<string, number>();
 
-  constructor(log: Logger) {
+  readonly #advice: string;
+
+  /** `nodesPath` is the file in which the agent remembers its cluster, if any. */
+  constructor(log: Logger, nodesPath: string | null) {
+    const file = nodesPath === null ? "" : `delete ${nodesPath}, `;
+    this.#advice = `The agent follows a restore once it is complete. If its cluster was erased instead, correct any cluster-identity in its configuration, ${file}and restart it`;
     this.#log = log;
   }
 
@@ -37,7 +42,12 @@ export class AgentLog {
         return log.warn(
           `the nodes now belong to cluster ${event.to} instead of ${event.from}; closing all connections`,
         );
+      case "conflict":
+        return log.error(
+          event.cause === "files" ? event.problem : `${event.problem}. ${this.#advice}`,
+        );
       case "nodes-learnt":
+        if (event.known.nodes.length === 0) return;
         return log.info(`the cluster's nodes are ${event.known.nodes.join(", ")}`);
       case "connection-closed":
         return this.#closed(event.reason, 1);

@@ -93,8 +93,8 @@ class AgentProcess {
     await this.#listeners.open(entrance, accept, ({ message }) =>
       log.error(`cannot accept a connection: ${message}`),
     );
-    const events = new AgentLog(log);
-    const { addresses: nodes, followsNodes } = this.#settings.access;
+    const events = new AgentLog(log, this.#settings.nodesPath);
+    const { addresses: nodes, followsNodes, identity } = this.#settings.access;
     const file = new NodesFile(this.#settings.nodesPath, (text) => log.warn(text));
     const ports: AgentPorts = {
       ...SYSTEM_PORTS,
@@ -112,13 +112,14 @@ class AgentProcess {
     };
     this.#agent = new Agent(nodes, ports, {
       followsNodes,
-      known: followsNodes ? file.read() : null,
+      identity,
+      known: file.read(),
     });
     if (this.#monitor !== null) this.#monitor.agent = this.#agent;
     this.#settings.watch((problem) => {
       if (problem !== null) return log.error(`keeping the earlier settings: ${problem}`);
       const { access } = this.#settings;
-      this.#agent?.configure(access.addresses, access.followsNodes);
+      this.#agent?.configure(access.addresses, access.followsNodes, access.identity);
       log.info(
         { nodes: access.addresses },
         "reloaded the addresses, the password and the certificates",

@@ -112,6 +112,7 @@ function metric(suffix: string, help: string, value: number, labels = ""): strin
 
 /** Sends PAXOS.HEALTH on the path of the application's requests, which includes the login. Returns the problem, or null. */
 async function checkHealth(agent: Agent): Promise<string | null> {
+  if (agent.conflict !== null) return agent.conflict.problem;
   if (agent.isInOutage) return OUTAGE_TEXT;
   if (!agent.isReady) return "the agent has found no ready node; its log says why";
   const reply = new ReplyLine();

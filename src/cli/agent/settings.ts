@@ -9,6 +9,7 @@ import { toBytes } from "../../config/values.ts";
 import { parseAddressList, targetOf, type Target } from "../connection/target.ts";
 import { UsageError } from "../output/complain.ts";
 import { loadProcessConfiguration, type SplitOptions } from "../own-options.ts";
+import { configuredIdentity } from "./cluster-check.ts";
 import { defaultNodesPath } from "./nodes-file.ts";
 
 /** The interval at which the files are checked for changes. Unlike events, polling notices a replaced symbolic link. */
@@ -19,6 +20,8 @@ export interface Access {
   readonly target: Target;
   readonly addresses: readonly string[];
   readonly followsNodes: boolean;
+  /** The configured identity of the cluster, or an empty string. */
+  readonly identity: string;
   readonly login: Login | null;
   /** Has a prepared context, so that a dial does not parse the certificates again. */
   readonly tls: ConnectionOptions | undefined;
@@ -27,7 +30,7 @@ export interface Access {
 export class Settings {
   /** As loaded at startup. */
   readonly configuration: Configuration;
-  /** The file for the learnt nodes, or null. */
+  /** The file for the cluster and its learnt nodes, or null. */
   readonly nodesPath: string | null;
   readonly #options: SplitOptions;
   /** The contents of the configuration file and the password file. A pipe can be read only once. */
@@ -43,8 +46,6 @@ export class Settings {
     this.#access = accessOf(options, this.configuration);
     const path = options.own.get("nodes-file");
     if (path === "") throw new UsageError("--nodes-file needs a path");
-    if (path !== undefined && !this.#access.followsNodes)
-      throw new UsageError("--nodes-file needs --follow-nodes");
     this.nodesPath = path ?? defaultNodesPath(this.configuration.configFile);
   }
 
@@ -130,6 +131,7 @@ function accessOf(options: SplitOptions, configuration: Configuration): Access {
   return {
     target,
     followsNodes,
+    identity: configuredIdentity(options, configuration),
     addresses: [...new Set(endpoints.map(formatEndpoint))],
     login: loginOf(target),
     tls: tls === undefined ? undefined : { secureContext: createSecureContext(tls), ...verified },

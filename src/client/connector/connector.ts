@@ -6,6 +6,7 @@ import type { Following, KnownNodes } from "../../agent/address-list.ts";
 import { Agent } from "../../agent/agent.ts";
 import type { AgentEvent } from "../../agent/ports.ts";
 import { formatEndpoint, parseEndpoint } from "../../base/address.ts";
+import { isIdentity } from "../../base/cluster-identity.ts";
 import type { Millis } from "../../base/ids.ts";
 import type { Scheduler } from "../../base/ports.ts";
 import { ClientStream } from "./client-stream.ts";
@@ -23,6 +24,11 @@ export interface ConnectorOptions {
    * @default false
    */
   readonly followNodes?: boolean;
+  /**
+   * Uses only the cluster with this identity, which `PAXOS.IDENTITY` returns, and its successors. Without it, the
+   * connector keeps its first cluster until all clients have disconnected and all addresses lead to another.
+   */
+  readonly clusterIdentity?: string;
 }
 
 /** How long the commands of the last connection may still run after it has closed. */
@@ -56,9 +62,11 @@ type OnError = (error: Error) => void;
  */
 export function agentConnector(
   addresses: readonly string[],
-  { followNodes = false }: ConnectorOptions = {},
+  { followNodes = false, clusterIdentity }: ConnectorOptions = {},
 ): AgentConnector {
   const nodes = checkedAddresses(addresses);
+  if (clusterIdentity !== undefined && !isIdentity(clusterIdentity))
+    throw new TypeError("clusterIdentity must be the identity that PAXOS.IDENTITY returns");
   const agents = new Map<ConnectionOptions | boolean, SharedAgent>();
   let known: KnownNodes | null = null;
 
@@ -67,7 +75,10 @@ export function agentConnector(
       agents.get(tls) ??
       new SharedAgent(nodes, tls, {
         followsNodes: followNodes,
+        identity: clusterIdentity ?? "",
         known,
+        // A developer may erase a trial cluster, and a test suite may start a new server for each test.
+        isKnownTentative: true,
         onLearnt: (learnt) => (known = learnt),
         onUnused: () => agents.delete(tls),
       });
@@ -197,6 +208,10 @@ class SharedAgent {
     if (event.kind === "unusable") this.#problems.set(event.address, event.problem);
     if (event.kind !== "connection-closed") return;
     const problems = [...this.#problems].map(([address, text]) => `cannot use ${address}: ${text}`);
+    if (this.#agent.conflict !== null)
+      problems.push(
+        "to use the other cluster, correct any clusterIdentity and restart the application",
+      );
     const error = new Error([`the connection was closed: ${event.reason}`, ...problems].join("; "));
     const onClosed = this.#onClosed;
     process.nextTick(() => onClosed?.(error));

@@ -12,6 +12,7 @@ import {
 } from "../../agent/frames.ts";
 import { formatEndpoint } from "../../base/address.ts";
 import { ByteWriter } from "../../base/bytes.ts";
+import type { ClusterIdentity } from "../../base/cluster-identity.ts";
 import type { Millis } from "../../base/ids.ts";
 import type { ErrorReply } from "../../base/reply.ts";
 import { descriptorOf, readDirectly, writeDirectly } from "../../transport/direct-io.ts";
@@ -37,6 +38,8 @@ export interface LinkHost extends StreamHost {
   /** Logs and counts an exception, see `request-failure.ts`. */
   failed(address: string, place: string, thrown: unknown): void;
   readonly nodeList: NodeList;
+  /** Returns the same object until the identity changes. */
+  identity(): ClusterIdentity;
   status(request: "unasked" | "idle" | "urgent"): StatusFrame;
   /** Returns the connection of a stream, an error for its client, or null if the stream should use another node. */
   connect(link: Link, socket: StreamSocket, frame: OpenFrame): Connection | ErrorReply | null;
@@ -60,6 +63,7 @@ export class Link implements StreamCarrier, AnonymousClient {
   #writer = new ByteWriter(IDLE_WRITER_BYTES);
   readonly #splitter = new FrameSplitter(AGENT_FRAME_BYTES_MAX);
   readonly #dirty = new Set<Stream>();
+  #sentIdentity: ClusterIdentity | null = null;
   #lastHandle = 0;
   #hasLogin = false;
   #isAdmitted = false;
@@ -104,6 +108,7 @@ export class Link implements StreamCarrier, AnonymousClient {
 
   send(frame: NodeFrame): void {
     if (this.#isClosed) return;
+    if (frame.kind === "status") this.#writeIdentity();
     writeFrame(this.#writer, frame);
     this.#wantFlush();
   }
@@ -115,6 +120,7 @@ export class Link implements StreamCarrier, AnonymousClient {
   /** Writes a status without waiting for the end of the event loop iteration, which may be long. */
   sendNow(status: StatusFrame, times: number): void {
     if (this.#isClosed) return;
+    this.#writeIdentity();
     for (let count = 0; count < times; count += 1) writeFrame(this.#writer, status);
     this.#write();
   }
@@ -126,6 +132,7 @@ export class Link implements StreamCarrier, AnonymousClient {
 
   sendHeartbeat(status: StatusFrame): void {
     if (this.revision < REVISIONS.v0_13 || this.socket.writableLength >= OUTPUT_PAUSE_BYTES) return;
+    this.#writeIdentity();
     writeFrame(this.#writer, { kind: "heartbeat", status });
     this.#write();
   }
@@ -170,6 +177,13 @@ export class Link implements StreamCarrier, AnonymousClient {
     this.#splitter.discard();
     this.socket.destroy();
     this.#host.closed(this, problem);
+  }
+
+  #writeIdentity(): void {
+    if (this.revision < REVISIONS.v0_14) return;
+    const cluster = this.#host.identity();
+    if (cluster !== this.#sentIdentity) writeFrame(this.#writer, { kind: "cluster", cluster });
+    this.#sentIdentity = cluster;
   }
 
   #write(): void {
@@ -243,6 +257,7 @@ export class Link implements StreamCarrier, AnonymousClient {
     }
     if (frame.kind === "revision") {
       this.revision = Math.min(frame.latest, LATEST_REVISION);
+      if (this.revision >= REVISIONS.v0_14) this.send(this.#host.status("idle"));
       return this.#lastHandle === 0;
     }
     if (frame.kind === "report" || frame.kind === "report-moved") {

@@ -8,6 +8,7 @@ import type { Millis } from "../../base/ids.ts";
 import { LINK_IDLE_MS } from "../../base/limits.ts";
 import type { ErrorReply } from "../../base/reply.ts";
 import { WarningThrottle } from "../../base/warning-throttle.ts";
+import { IdentityView } from "../../cluster/status/identity.ts";
 import { clusterIdOf } from "../../cluster/status/status.ts";
 import { isWord } from "../../commands/arguments.ts";
 import { agentFindings } from "../../commands/paxos/fleet.ts";
@@ -66,6 +67,7 @@ export class Links {
   readonly #server: LinkServer;
   readonly #links = new Map<number, Link>();
   readonly #check: LeaderCheck;
+  readonly #identity: IdentityView;
   readonly #heartbeats: Heartbeats;
   readonly #warning = new WarningThrottle();
   #dirty: Link[] = [];
@@ -79,6 +81,7 @@ export class Links {
     this.#core = core;
     this.#server = server;
     this.#check = new LeaderCheck(core);
+    this.#identity = new IdentityView(core);
     this.#heartbeats = new Heartbeats({
       clock: core.clock,
       scheduler: core.scheduler,
@@ -208,6 +211,7 @@ export class Links {
       requestTimeoutMs: this.#core.timings.requestTimeoutMs,
       featureLevel: () => this.#core.group(0).summary.level,
       run: (args, connection) => server.run(args, connection),
+      identity: () => this.#identity.current,
       status: (request) => this.#status(request),
       connect: (link, socket, frame) => this.#connect(link, socket, frame),
       admit: ({ id }, connection) => server.admit(id, connection),
@@ -241,13 +245,16 @@ export class Links {
   #status(request: "unasked" | "idle" | "urgent"): StatusFrame {
     const core = this.#core;
     const isLeaving = this.#server.isLeaving();
+    // An agent would otherwise start streams on a new cluster that it knows only by name.
+    const { isPending } = this.#identity;
+    const isReady = core.clients.state === "ready" && !isPending;
     return {
       kind: "status",
       isReply: request !== "unasked",
       node: core.self,
       cluster: clusterIdOf(core),
-      state: isLeaving ? "leaving" : core.clients.state === "ready" ? "ready" : "unready",
-      hasReceipts: core.router.supportsReceipts,
+      state: isLeaving ? "leaving" : isReady ? "ready" : "unready",
+      hasReceipts: core.router.supportsReceipts && !isPending,
       stamp: core.stamps.nowMs(),
       stalledMs: isLeaving ? 0 : this.#check.stalledMs(request === "urgent"),
     };

@@ -1,0 +1,59 @@
+/** Finds the cluster that an agent's files name, so that `--ready` can compare it with the one in use. */
+import type { IdentityReply } from "../../admin/replies.ts";
+import { IDENTITY } from "../../admin/replies.ts";
+import { describeCluster, IDENTITY_DIGITS, isIdentity } from "../../base/cluster-identity.ts";
+import type { Millis } from "../../base/ids.ts";
+import type { Configuration } from "../../config/configuration.ts";
+import { NodeClient, NodeUnreachable } from "../connection/node-client.ts";
+import type { Target } from "../connection/target.ts";
+import { UsageError } from "../output/complain.ts";
+import type { SplitOptions } from "../own-options.ts";
+
+/** A listed node may be down, and must not use up the time that `--ready` has. */
+const ASK_MS: Millis = 300;
+
+/** Returns an empty string if none is configured. Throws a `UsageError` if it is invalid. */
+export function configuredIdentity({ own }: SplitOptions, { client }: Configuration): string {
+  const given = own.get("cluster-identity");
+  if (given === undefined || isIdentity(given)) return given ?? client.clusterIdentity ?? "";
+  throw new UsageError(
+    `--cluster-identity needs the ${IDENTITY_DIGITS} digits that PAXOS.IDENTITY returns`,
+  );
+}
+
+/**
+ * Returns the problem, or null. `used` is the reply to PAXOS.IDENTITY through the agent, or null from an older node.
+ * `identity` is the configured one or empty, and `listed` has the configured addresses.
+ */
+export async function clusterProblem(
+  used: IdentityReply | null,
+  identity: string,
+  listed: Target | null,
+): Promise<string | null> {
+  if (identity !== "" && identity === used?.identity) return null;
+  const problem = (other: string): string =>
+    `its files name another cluster, ${other}, but it uses ${used === null ? "an older one" : describeCluster(used)}; restart the agent, unless another agent has its address`;
+  if (identity !== "" && used?.predecessors.includes(identity) !== true) return problem(identity);
+  // After a split, both sides descend from the configured cluster.
+  const replies = listed === null ? [] : await askNodes(listed);
+  const [other] = replies;
+  const isListed = replies.some((reply) => reply.identity === used?.identity);
+  return other === undefined || isListed ? null : problem(describeCluster(other));
+}
+
+/** Returns the replies of the nodes that have an identity. No password is sent, because they may be of any cluster. */
+async function askNodes({ endpoints, tls }: Target): Promise<IdentityReply[]> {
+  const replies = endpoints.map(async (endpoint) => {
+    let client: NodeClient | null = null;
+    try {
+      client = await NodeClient.open({ ...endpoint, password: "", tls }, ASK_MS);
+      return IDENTITY.decode(await client.call("PAXOS.IDENTITY")) ?? [];
+    } catch (thrown) {
+      if (thrown instanceof NodeUnreachable) return [];
+      throw thrown;
+    } finally {
+      client?.close();
+    }
+  });
+  return (await Promise.all(replies)).flat().filter((reply) => reply.identity !== "");
+}
