@@ -1,13 +1,16 @@
 /** `paxlock agent --ready`: waits until a running agent serves requests. */
 import { connect, type NetConnectOpts } from "node:net";
+import { IDENTITY, type IdentityReply } from "../../admin/replies.ts";
 import { formatEndpoint } from "../../base/address.ts";
 import { errorMessage } from "../../base/error-message.ts";
 import type { Millis } from "../../base/ids.ts";
-import { quote } from "../../config/values.ts";
+import { fromBytes, quote, toBytes } from "../../config/values.ts";
+import { isErrorReply, parseReply, type ClientReply } from "../../resp/reply-parser.ts";
 import { PENDING, repeat, type Pending } from "../connection/retry.ts";
 import { reachable, targetOf } from "../connection/target.ts";
 import { CommandFailed } from "../output/complain.ts";
 import { loadProcessConfiguration, type SplitOptions } from "../own-options.ts";
+import { clusterProblem, configuredIdentity } from "./cluster-check.ts";
 import { entranceOf } from "./entrance.ts";
 
 const RETRY_MS: Millis = 50;
@@ -22,7 +25,10 @@ export async function awaitAgent(
   configuration = loadProcessConfiguration(options.serve),
 ): Promise<void> {
   const entrance = entranceOf(options, configuration);
-  const { user, userMayBePassword } = targetOf(options, configuration);
+  const target = targetOf(options, configuration);
+  const { user, userMayBePassword } = target;
+  const identity = configuredIdentity(options, configuration);
+  const listed = options.own.has("address") || configuration.client.address !== "" ? target : null;
   const expected = userMayBePassword ? "default" : (user ?? null);
   const address =
     "path" in entrance
@@ -36,7 +42,11 @@ export async function awaitAgent(
   };
   const step = async (): Promise<Pending | null> => {
     try {
-      const found = await probe(expected, (command) => ask(address, command, signal, onConnect));
+      const found = await probe(
+        expected,
+        async (command) => ask(address, command, signal, onConnect),
+        async (used) => clusterProblem(used, identity, listed),
+      );
       if (found === null) return null;
       if (found !== "") problem = found;
     } catch (thrown) {
@@ -50,36 +60,54 @@ export async function awaitAgent(
   await repeat(step, { pauseMs: RETRY_MS });
 }
 
-/** Returns null if the agent is ready and logs in as `user`. Otherwise returns the problem, which is empty without a reply. */
+/**
+ * Returns null if the agent is ready, logs in as `user` and passes `checkCluster`. Otherwise returns the problem, which
+ * is empty without a reply.
+ */
 async function probe(
   user: string | null,
-  send: (command: string) => Promise<string>,
+  send: (command: string) => Promise<ClientReply>,
+  checkCluster: (used: IdentityReply | null) => Promise<string | null>,
 ): Promise<string | null> {
   // PAXOS.HEALTH needs no login, but the agent's own login precedes it.
-  const health = await send("PAXOS.HEALTH");
+  const health = lineOf(await send("PAXOS.HEALTH"));
   if (health.startsWith("-ERR unknown command"))
     return "another server, such as Redis, has its address";
   // Before 0.11.0, a tenant may not send this command. The agent relays only to a node that serves clients.
   if (!/^(\+OK|-NOPERM)/.test(health)) return health.slice(1);
-  if (user === null) return null;
-  const name = await send("ACL WHOAMI");
-  // A user with few permissions cannot be identified.
-  if (name === `$${user}` || name.startsWith("-NOPERM")) return null;
-  if (!/^(\$|-NOAUTH)/.test(name)) return name.slice(1);
-  const found = name.startsWith("$") ? `the user ${quote(name.slice(1))}` : "no login";
+  const reply = await send("PAXOS.IDENTITY");
+  const used = IDENTITY.decode(reply) ?? null;
+  // These are the replies of a node before 0.14.0.
+  if (used === null && !/^-(ERR unknown command|NOAUTH|NOPERM)/.test(lineOf(reply)))
+    return lineOf(reply).slice(1);
+  const problem = await checkCluster(used);
+  if (problem !== null || user === null) return problem;
+  const name = used === null ? lineOf(await send("ACL WHOAMI")) : `+${used.user}`;
+  // An older node cannot identify a user with few permissions.
+  if (name === `+${toBytes(user)}` || name.startsWith("-NOPERM")) return null;
+  if (!/^(\+|-NOAUTH)/.test(name)) return name.slice(1);
+  const found = /^\+./.test(name)
+    ? `the user ${quote(fromBytes(name.slice(1)) ?? name.slice(1))}`
+    : "no login";
   return `another agent or a node has its address, with ${found} instead of ${quote(user)}`;
 }
 
-/** Returns the type character and the text of a one-line reply, or an empty string if the connection closes first. */
+/** Returns a text after `+`, an error after `-`, and an empty string for any other reply. */
+function lineOf(reply: ClientReply): string {
+  if (typeof reply === "string") return `+${reply}`;
+  return isErrorReply(reply) ? `-${reply.text}` : "";
+}
+
+/** Returns null if the connection closes first. */
 async function ask(
   address: NetConnectOpts,
   command: string,
   signal: AbortSignal,
   onConnect: () => void,
-): Promise<string> {
+): Promise<ClientReply> {
   signal.throwIfAborted();
   // The socket's own `signal` option would leave a listener behind.
-  const socket = connect(address, onConnect).setEncoding("utf8");
+  const socket = connect(address, onConnect).setEncoding("latin1");
   const abort = (): void => void socket.destroy();
   signal.addEventListener("abort", abort);
   try {
@@ -87,10 +115,11 @@ async function ask(
     let received = "";
     for await (const text of socket) {
       received += String(text);
-      const [line = "", rest] = received.replace(/^\$\d+\r\n/, "$").split("\r\n");
-      if (rest !== undefined) return line;
+      const parsed = parseReply(received);
+      if (parsed === "malformed") throw new Error("another server has its address");
+      if (parsed !== null) return parsed.reply;
     }
-    return "";
+    return null;
   } finally {
     signal.removeEventListener("abort", abort);
   }

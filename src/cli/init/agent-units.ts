@@ -4,6 +4,8 @@ import { awaitService, installChecks, installFiles, SANDBOX } from "./systemd.ts
 
 export const AGENT_CONF = "agent.conf";
 
+export const IDENTITY_DIRECTIVE = "cluster-identity";
+
 /** Returns the name of the agent's units, and of its directory in `/etc`. */
 export function agentUnit(name: string): string {
   return `paxlock-agent-${name}`;
@@ -77,6 +79,8 @@ unit=${unit}
 units=/etc/systemd/system
 
 paxlock help agent | grep -q check-install || fail "upgrade paxlock on this machine to 0.13.0 or later"
+! grep -q '^${IDENTITY_DIRECTIVE} ' ${AGENT_CONF} || paxlock help agent | grep -q ${IDENTITY_DIRECTIVE} ||
+  fail "upgrade paxlock on this machine to 0.14.0 or later"
 addresses=$(paxlock agent --config ${AGENT_CONF} --check-install $target)
 socket=$(echo "$addresses" | sed 's/%/%%/g; s/^/ListenStream=/' |
   sed -e '/^ListenStream=/d' -e '/^\\[Socket]/r /dev/stdin' $unit.socket)
@@ -96,7 +100,7 @@ systemctl start $unit.socket ||
   fail "the agent cannot get its port, so the application must not run; see: journalctl -u $unit.socket"
 systemctl start $unit.service
 
-${awaitService("$unit.service", `paxlock agent --config $target/${AGENT_CONF} --ready --wait 1s`)}
+${awaitService("$unit.service", `paxlock agent --config $target/${AGENT_CONF} --ready --wait 1s`, "another cluster")}
 echo "Installed the agent of ${name}. Delete $PWD, which contains a password."
 `;
 }

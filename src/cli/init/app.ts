@@ -1,12 +1,13 @@
 /** `paxlock app create`: creates an application's tenant and user, and the directory of its agent. */
 import { realpathSync } from "node:fs";
 import { dirname } from "node:path";
+import { IDENTITY, type IdentityReply } from "../../admin/replies.ts";
 import { formatEndpoint } from "../../base/address.ts";
 import { addressOf, targetOf } from "../connection/target.ts";
 import { CommandFailed, UsageError, warn } from "../output/complain.ts";
 import { APP_AGENT_PORT, APP_COMMAND, APP_LIMITS, SUGGESTED_AGENT_PORT } from "../own-commands.ts";
 import { loadProcessConfiguration, ownNumber, splitOptions } from "../own-options.ts";
-import { AGENT_CONF, agentUnit, agentUnitFiles } from "./agent-units.ts";
+import { AGENT_CONF, agentUnit, agentUnitFiles, IDENTITY_DIRECTIVE } from "./agent-units.ts";
 import {
   APP_NAME,
   appDirectory,
@@ -15,10 +16,11 @@ import {
   passwordRule,
   PROMETHEUS,
   withFollowing,
+  withIdentity,
 } from "./client-files.ts";
 import { ADMIN, CLUSTER_FILE } from "./cluster.ts";
 import { Directory } from "./directory.ts";
-import { acceptsPassword, readPassword, withRequests } from "./users.ts";
+import { acceptsPassword, readPassword, withRequests, type Request } from "./users.ts";
 
 export async function app(argv: readonly string[]): Promise<void> {
   const options = splitOptions(argv, APP_COMMAND);
@@ -46,7 +48,7 @@ export async function app(argv: readonly string[]): Promise<void> {
   const isNew = !directory.has(files);
   const password = isNew ? newPassword() : readPassword(directory, files);
 
-  await withRequests(addressOf(options), async (request) => {
+  const createUser = async (request: Request): Promise<void> => {
     const accepts = await acceptsPassword(request, name, password);
     if (accepts === false) {
       throw new CommandFailed(
@@ -71,17 +73,30 @@ export async function app(argv: readonly string[]): Promise<void> {
       "+@all",
       `tenant=${name}`,
     );
+  };
+  let cluster: IdentityReply | undefined;
+  await withRequests(addressOf(options), async (request) => {
+    await createUser(request);
+    // A new cluster has its identity only after its first write.
+    cluster = await identityOf(request);
   });
 
   const path = directory.path(files);
   const port = configuredPort(directory, files);
-  const isOutdated = !directory.has(`${files}/${agentUnit(name)}.socket`);
+  const hasNewIdentity = recordIdentity(directory, files, cluster, addresses);
+  const script = `${files}/install.sh`;
+  const isOutdated =
+    !directory.has(`${files}/${agentUnit(name)}.socket`) ||
+    (hasNewIdentity &&
+      !(directory.has(script) && directory.read(script).includes(IDENTITY_DIRECTIVE)));
   if (isOutdated) regenerateUnits(directory, name);
   const done = isNew
     ? `Created the application ${name}.`
-    : `The application ${name} has new units and a new install.sh; the earlier ones end in .old.`;
+    : isOutdated
+      ? `The application ${name} has new units and a new install.sh; the earlier ones end in .old.`
+      : `The agent of ${name} now has this cluster's identity.`;
   const lines =
-    isNew || isOutdated
+    isNew || isOutdated || hasNewIdentity
       ? [
           `${done} Install ${path} on each of its machines:`,
           `  scp -r ${directory.shellPath(files)} HOST: && ssh -t HOST sudo sh ${files}/install.sh`,
@@ -105,6 +120,40 @@ export async function app(argv: readonly string[]): Promise<void> {
   warnIfMisplaced(directory, files, configuration.configFile);
 }
 
+/** Returns undefined for a node before 0.14.0. */
+async function identityOf(request: Request): Promise<IdentityReply | undefined> {
+  try {
+    return IDENTITY.decode(await request("PAXOS.IDENTITY"));
+  } catch (thrown) {
+    if (thrown instanceof CommandFailed && thrown.message.includes("unknown command"))
+      return undefined;
+    throw thrown;
+  }
+}
+
+/** Writes the cluster's identity to the agent's configuration, and returns true if that has changed it. */
+function recordIdentity(
+  directory: Directory,
+  files: string,
+  cluster: IdentityReply | undefined,
+  addresses: readonly string[],
+): boolean {
+  const file = `${files}/${AGENT_CONF}`;
+  if (cluster === undefined || cluster.identity === "" || !directory.has(file)) return false;
+  const text = directory.read(file);
+  if ([cluster.identity, ...cluster.predecessors].some((each) => text.includes(each))) return false;
+  // The command may have been given the addresses of a drill, or of the wrong cluster.
+  const listed = /^\s*address\s+(.*)/im.exec(text)?.[1]?.split(/[\s,"']+/) ?? [];
+  if (!addresses.some((address) => listed.includes(address))) {
+    warn(
+      `warning: ${directory.path(file)} lists none of this cluster's addresses; if it is meant for this cluster, set "${IDENTITY_DIRECTIVE} ${cluster.identity}" there`,
+    );
+    return false;
+  }
+  directory.update(files, { [AGENT_CONF]: withIdentity(text, cluster.identity) });
+  return true;
+}
+
 function configuredPort(directory: Directory, files: string): number {
   const file = `${files}/${AGENT_CONF}`;
   const text = directory.has(file) ? directory.read(file) : "";
@@ -126,7 +175,7 @@ function portAdvice(directory: Directory, files: string): string[] {
   ];
 }
 
-/** Upgrades a directory of release 0.12.0 or earlier. The replaced files are kept, because they may have been edited. */
+/** Upgrades a directory of an earlier release. The replaced files are kept, because they may have been edited. */
 function regenerateUnits(directory: Directory, name: string): void {
   const files = appDirectory(name);
   const secrets = ["password", "ca.pem"].filter((file) => directory.has(`${files}/${file}`));

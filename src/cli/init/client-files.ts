@@ -1,6 +1,6 @@
 /** The texts of the directories of the cluster's clients: the administrator, Prometheus and applications. */
 import { createHash, randomBytes } from "node:crypto";
-import { AGENT_CONF, agentUnitFiles } from "./agent-units.ts";
+import { AGENT_CONF, agentUnitFiles, IDENTITY_DIRECTIVE } from "./agent-units.ts";
 import { addressesOn, type Cluster } from "./cluster.ts";
 import type { Files } from "./directory.ts";
 
@@ -85,6 +85,18 @@ export function withFollowing(configuration: string): string {
   return `${configuration}
 # The agent learns of new nodes from the cluster. Turn this off behind NAT or a tunnel.
 follow-nodes yes
+`;
+}
+
+const IDENTITY_LINE = new RegExp(`^[ \\t]*${IDENTITY_DIRECTIVE}[ \\t].*$`, "im");
+
+/** Sets the cluster's identity in an agent's configuration. */
+export function withIdentity(configuration: string, identity: string): string {
+  const line = `${IDENTITY_DIRECTIVE} ${identity}`;
+  if (IDENTITY_LINE.test(configuration)) return configuration.replace(IDENTITY_LINE, line);
+  return `${configuration}
+# The agent uses only this cluster, and its successors after a restore or split.
+${line}
 `;
 }
 

@@ -59,8 +59,11 @@ install -m 600 ${configuration} $target/.as-installed`;
 /**
  * The lines of an install script that fail if a started service keeps exiting. They wait until the command `probe`
  * succeeds. A service that only stays silent causes a warning, because it may be waiting for other machines.
+ * A last problem that contains the text `fatal` is a failure.
  */
-export function awaitService(unit: string, probe: string): string {
+export function awaitService(unit: string, probe: string, fatal?: string): string {
+  const check =
+    fatal === undefined ? "" : `case $problem in *"${fatal}"*) fail "$problem" ;; esac; `;
   return `restarts() { systemctl show --property=NRestarts --value ${unit}; }
 before=$(restarts)
 attempts=0
@@ -71,7 +74,7 @@ until problem=$(${probe} 2>&1); do
     fail "${unit} does not stay running; see: journalctl -u ${unit}"
   fi
   attempts=$((attempts + 1))
-  [ $attempts -lt 15 ] || { echo "install.sh: warning: $problem" >&2; break; }
+  [ $attempts -lt 15 ] || { ${check}echo "install.sh: warning: $problem" >&2; break; }
   sleep 1
 done`;
 }
