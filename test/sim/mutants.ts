@@ -2032,6 +2032,20 @@ export const MUTANTS: readonly Mutant[] = [
     flags: ["--agents=restore", "--reads=quorum"],
   },
   {
+    title: "an agent knows its cluster only by name [S11]",
+    file: "agent/cluster-choice.ts",
+    find: "if (cluster === null || cluster.identity !== this.own?.identity) return false;",
+    replace: "if (cluster === null || cluster.name !== this.own?.name) return false;",
+    flags: ["--agents=single", "--reads=quorum"],
+  },
+  {
+    title: "an agent ignores that a restore has replaced its cluster [S11]",
+    file: "agent/cluster-choice.ts",
+    find: "!isByName && other.replaces.includes(own.identity)",
+    replace: "false",
+    flags: ["--agents=restore", "--reads=quorum"],
+  },
+  {
     title: "an agent does not dial the nodes that it has learnt",
     file: "agent/links.ts",
     find: "addresses.learn(nodes)) this.#arrange();",

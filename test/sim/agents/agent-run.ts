@@ -3,9 +3,11 @@ import type { KnownNodes } from "../../../src/agent/address-list.ts";
 import { Agent } from "../../../src/agent/agent.ts";
 import type { Login } from "../../../src/agent/frames.ts";
 import type { AgentEvent } from "../../../src/agent/ports.ts";
+import type { ClusterCopy } from "../../../src/backup/copy.ts";
 import { present } from "../../../src/base/assert.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
 import { Prng } from "../../../src/base/prng.ts";
+import { IdentityView } from "../../../src/cluster/status/identity.ts";
 import { DEFAULT_TIMINGS } from "../../../src/group/timings.ts";
 import { FEATURES } from "../../../src/machine/feature-level.ts";
 import { Violation } from "../checkers/checker.ts";
@@ -29,12 +31,19 @@ import { Application } from "./application.ts";
 import { COMMAND_TEAMS, NX_WAIT } from "./command-workloads.ts";
 import type { Command, Result } from "./connection.ts";
 import { AppConnection } from "./connection.ts";
+import { FOREIGN_ADDRESS, ForeignCluster } from "./foreign-cluster.ts";
 import { isFailure, Ledger } from "./ledger.ts";
 import { inject, SILENT_FAULTS } from "./node-faults.ts";
 import { Outage, OUTAGE_FAULTS } from "./outage.ts";
 import { PauseLimit } from "./pause-limit.ts";
 import { PopOrder } from "./pop-order.ts";
-import { destroyCluster, startBackup, startRestore } from "./restore.ts";
+import {
+  destroyAllButSurvivors,
+  destroyCluster,
+  IN_TRANSIT_MS,
+  startBackup,
+  startRestore,
+} from "./restore.ts";
 import type { ChaosFault, Theme } from "./scenario.ts";
 import { CHAOS_FAULTS, DELAYS, drawShape, drawTheme, NODE_FAULTS } from "./scenario.ts";
 import { LEAVING_NODES, startSplit } from "./split.ts";
@@ -56,6 +65,7 @@ interface Host {
   /** The node that the agent uses, or 0. */
   node: NodeId;
   moves: number;
+  clusterChanges: number;
   known: KnownNodes | null;
 }
 
@@ -71,6 +81,7 @@ export class AgentRun implements AppWorld {
   readonly #theme: Theme;
   readonly #random: Prng;
   #cluster: SimCluster;
+  readonly #foreign: ForeignCluster;
   readonly #wires: Wires;
   readonly #frontEnds = new Map<NodeId, FrontEnd>();
   readonly #hosts: Host[] = [];
@@ -99,6 +110,7 @@ export class AgentRun implements AppWorld {
     );
     this.#wires = new Wires(this.events, root.split("wires"));
     this.#cluster = this.#createCluster(root.split("cluster"), "sim-0", false);
+    this.#foreign = new ForeignCluster(this.events, root.split("foreign"), "sim-0");
     this.#pauses = new PauseLimit(this.#cluster, this.swarm);
     const login = ["AUTH", TENANT.user, TENANT.password];
     this.#pops = new PopOrder(this.#hosts, login, root.split("pops"));
@@ -106,7 +118,7 @@ export class AgentRun implements AppWorld {
 
   run(): Tally {
     this.#cluster.start();
-    this.#until(() => this.#unreadiness());
+    this.#until(() => this.#unreadiness() ?? this.#foreign.unreadiness);
     for (let index = 0; index < this.swarm.clients; index += 1) this.#startAgent(index);
     this.#until(() =>
       this.#hosts.every(({ node }) => node !== 0) ? null : "an agent has no node",
@@ -145,6 +157,12 @@ export class AgentRun implements AppWorld {
 
   get nodeSettings(): AppWorld["nodeSettings"] {
     return Array.from(this.#frontEnds.values(), ({ settings }) => settings);
+  }
+
+  /** Empty while a node of an older release keeps the cluster below the feature level. */
+  get #identity(): string {
+    const core = this.#cluster.living[0]?.core ?? null;
+    return core === null ? "" : new IdentityView(core).current.identity;
   }
 
   describe(): readonly string[] {
@@ -313,23 +331,48 @@ export class AgentRun implements AppWorld {
     this.#until(() => (backup() === null ? "the backup is incomplete" : null));
     const copy = present(backup(), "the backup is complete");
     this.#pass(random.between(0, 500));
-    const { goneAtMs, evidentMs } = destroyCluster(lost, this.#wires, random);
-    this.#note(`the cluster is lost, and its last node stops at ${Math.round(goneAtMs)}`);
     const orphans = [...this.#applications];
-    for (const application of orphans) application.orphan(goneAtMs);
-    this.#startApplications();
-    this.#pass(evidentMs + random.pick([0, 2_000]));
-    this.#cluster = this.#createCluster(random.split("cluster"), "sim-1", true);
-    this.#cluster.start();
-    this.#until(startRestore(this.#cluster, random, copy));
-    this.#note("the restore is complete");
-    this.#pass(Math.max(0, goneAtMs - this.events.nowMs));
+    if (this.#identity !== "" && random.split("survivors").chance(1, 2))
+      this.#restoreBesideSurvivors(copy, random);
+    else {
+      const { goneAtMs, evidentMs } = destroyCluster(lost, this.#wires, random);
+      this.#note(`the cluster is lost, and its last node stops at ${Math.round(goneAtMs)}`);
+      for (const application of orphans) application.orphan(goneAtMs);
+      this.#startApplications();
+      this.#pass(evidentMs + random.pick([0, 2_000]));
+      this.#startSuccessor(copy, random);
+      this.#pass(Math.max(0, goneAtMs - this.events.nowMs));
+    }
     this.#until(() => {
       const late = orphans.find(({ isOver }) => !isOver);
       return late === undefined ? null : `${late.name} is still connected`;
     });
     this.#applications.splice(0, orphans.length);
     this.#pass(this.swarm.ticks);
+    for (const survivor of lost.living) lost.destroy(survivor);
+  }
+
+  /** The survivors may have a majority, so the new applications start only once the agents have left them. */
+  #restoreBesideSurvivors(copy: ClusterCopy, random: Prng): void {
+    const survivors = destroyAllButSurvivors(this.#cluster, random);
+    this.#note(`the cluster is given up, but ${survivors.length} of its nodes keep running`);
+    for (const application of this.#applications) application.orphan(Number.MAX_VALUE);
+    this.#startSuccessor(copy, random);
+    this.#until(() =>
+      this.#hosts.every(({ clusterChanges }) => clusterChanges === 1)
+        ? null
+        : "an agent has not changed to the restored cluster",
+    );
+    for (const application of this.#applications)
+      application.orphan(this.events.nowMs + IN_TRANSIT_MS);
+    this.#startApplications();
+  }
+
+  #startSuccessor(copy: ClusterCopy, random: Prng): void {
+    this.#cluster = this.#createCluster(random.split("cluster"), "sim-1", true);
+    this.#cluster.start();
+    this.#until(startRestore(this.#cluster, random, copy));
+    this.#note("the restore is complete");
   }
 
   #finish(): void {
@@ -396,6 +439,7 @@ export class AgentRun implements AppWorld {
       this.#note(`agent ${index}: ${JSON.stringify(event)}`);
       if (event.kind === "nodes-learnt") host.known = event.known;
       if (event.kind === "outage") this.disturbed(`agent ${index} has reported an outage`);
+      if (event.kind === "cluster-changed") host.clusterChanges += 1;
       if (event.kind !== "moved") return;
       host.node = nodeAt(event.to);
       host.moves += 1;
@@ -404,13 +448,17 @@ export class AgentRun implements AppWorld {
     };
     const isLeaving = this.#theme === "split" && index > 0;
     const agent = new Agent(
-      (isLeaving ? LEAVING_NODES : this.#cluster.cluster.founders).map(clientAddressOf),
+      [
+        ...(isLeaving ? LEAVING_NODES : this.#cluster.cluster.founders).map(clientAddressOf),
+        FOREIGN_ADDRESS,
+      ],
       {
         ...{ clock, scheduler: process.scheduler(clock), login: () => login, report },
         random: () => random.next() / 2 ** 32,
         randomBytes: (count) =>
           String.fromCharCode(...Array.from({ length: count }, () => random.below(256))),
         dial: (address, events) => {
+          if (address === FOREIGN_ADDRESS) return this.#foreign.dial(process, events);
           const server = this.#frontEnds.get(nodeAt(address));
           return this.#wires.dial(
             nodeAt(address),
@@ -420,9 +468,13 @@ export class AgentRun implements AppWorld {
           );
         },
       },
-      { followsNodes: this.#theme === "turnover" || random.split("follows").chance(1, 2), known },
+      {
+        followsNodes: this.#theme === "turnover" || random.split("follows").chance(1, 2),
+        identity: random.split("identity").chance(1, 2) ? this.#identity : "",
+        known,
+      },
     );
-    const host: Host = { agent, process, login, node: 0, moves: 0, known };
+    const host: Host = { agent, process, login, node: 0, moves: 0, clusterChanges: 0, known };
     this.#hosts.push(host);
   }
 

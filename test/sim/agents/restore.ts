@@ -10,11 +10,12 @@ import { ownGroups } from "../../../src/machine/split/sides.ts";
 import { newestCheckpoints } from "../disaster/restoration.ts";
 import { CAREFUL_ORDER, runCommand, TRUE_WALL_MS } from "../disaster/restore-command.ts";
 import type { SimCluster } from "../disaster/sim-cluster.ts";
+import type { SimNode } from "../sim-node.ts";
 import type { Wires } from "./wires.ts";
 import { LEASE_MS } from "./workloads.ts";
 
 /** The last output of a node has reached the applications within this time. */
-const IN_TRANSIT_MS = 100;
+export const IN_TRANSIT_MS = 100;
 
 /** Returns a function that returns the backup, or null until it has every write so far. */
 export function startBackup(cluster: SimCluster): () => ClusterCopy | null {
@@ -37,7 +38,7 @@ export function startBackup(cluster: SimCluster): () => ClusterCopy | null {
 interface Loss {
   /** No output of the cluster can arrive after this time. */
   readonly goneAtMs: number;
-  /** No link claims after this long that the cluster is ready. Agents would never use a cluster that answers earlier. */
+  /** No link claims after this long that the cluster is ready. Agents without an identity need that. */
   readonly evidentMs: number;
 }
 
@@ -58,6 +59,15 @@ export function destroyCluster(cluster: SimCluster, wires: Wires, random: Prng):
   }
   const evidentMs = survivesMs + silentMs === 0 ? IN_TRANSIT_MS : AGENT_PATIENCE_MS + 1_000;
   return { goneAtMs: events.nowMs + survivesMs + IN_TRANSIT_MS, evidentMs };
+}
+
+/** Returns one or two nodes that keep running with their links, although their addresses will lead to the successor. */
+export function destroyAllButSurvivors(cluster: SimCluster, random: Prng): SimNode[] {
+  const doomed = random.shuffle([...cluster.nodes]);
+  const survivors = doomed.splice(0, random.pick([1, 2]));
+  cluster.operator.stop();
+  for (const node of doomed) cluster.destroy(node);
+  return survivors;
 }
 
 /** Returns a function that describes the unfinished restore, or returns null once it is done. */

@@ -15,7 +15,7 @@ import type { Swarm } from "../swarm.ts";
  * - `outage`: all nodes but one fail for a while. The agents must look like a stopped Redis.
  * - `chaos`: faults overlap. Connections may close and get errors, but every reply must be true.
  * - `split`: the tenant leaves with three nodes, while nodes fail. The same holds.
- * - `restore`: a new cluster is restored at the addresses of a lost one. No connection may continue there.
+ * - `restore`: a new cluster is restored at the addresses of a lost one, of which nodes may survive. No connection may continue there.
  * - `turnover`: all nodes are replaced at new addresses. No resumable connection may notice, and a restarted agent works.
  */
 export type Theme = Exclude<NonNullable<Swarm["agents"]>, "any">;
