@@ -29,6 +29,7 @@ spec:
             - --address=rediss://paxlock-1.paxlock-nodes.default.svc:6379
             - --address=rediss://paxlock-2.paxlock-nodes.default.svc:6379
             - --address=rediss://paxlock-3.paxlock-nodes.default.svc:6379
+            # Add --cluster-identity with the value in app-billing/agent.conf.
             - --user=billing
             - --metrics-address=:9121
           ports:
