@@ -410,6 +410,12 @@ function split(log: Recorder, kind: "split-start" | "split-start-tls" = "split-s
   log.run({ kind: "split-found", seed }, 1);
 }
 
+/** The new cluster's map names the parent's identity, which depends on the first directory. */
+function splitWithIdentity(log: Recorder): void {
+  log.run({ kind: "member-directory", node: 2, id: "aa", isRemoved: false });
+  split(log, "split-start-tls");
+}
+
 function history(log: Recorder): void {
   const options = { id: "a1", cluster: "paxlock", renewals: false, keepMs: 9_000, bytesMax: 800 };
   log.run({ kind: "history-options", node: 2, sinks: ["stdout"], keys: "k*", ...options });
@@ -620,6 +626,7 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "cluster-nodes", level: 6, run: clusterNodes },
   { name: "split", level: 7, run: split },
   { name: "split-tls", level: 9, run: (log) => split(log, "split-start-tls") },
+  { name: "split-identity", level: 17, run: splitWithIdentity },
   { name: "history", level: 7, run: history },
   { name: "history-losses", level: 10, run: historyLosses },
   { name: "node-ids", level: 8, run: nodeIds },
