@@ -8,7 +8,10 @@ const source = new URL("../../src/", import.meta.url);
 
 suite("sim/mutants", (test) => {
   test("each planted bug matches its source file exactly once, and changes it", () => {
-    for (const { title, file, find, replace } of MUTANTS) {
+    const edits = MUTANTS.flatMap((one) =>
+      [one, ...(one.also ?? [])].map((edit) => ({ ...edit, title: one.title })),
+    );
+    for (const { title, file, find, replace } of edits) {
       const places = readFileSync(new URL(file, source), "utf8").split(find).length - 1;
       assert.is(places, 1, `${title}: the text is ${places} times in src/${file}`);
       assert.is.not(find, replace, title);

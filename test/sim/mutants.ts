@@ -3,13 +3,18 @@
  * which must occur exactly once. The simulator must catch every one.
  */
 
-export interface Mutant {
-  /** Describes the bug. */
-  readonly title: string;
+export interface Edit {
   /** Relative to `src`. */
   readonly file: string;
   readonly find: string;
   readonly replace: string;
+}
+
+export interface Mutant extends Edit {
+  /** Describes the bug. */
+  readonly title: string;
+  /** Further edits, for a bug against which the code has several defences. */
+  readonly also?: readonly Edit[];
   /** The bug must be caught within this many runs. @default 60 */
   readonly runs?: number;
   /** The seed of the series, in letters. One that exposes the bug early saves time, until the random draws change. */
@@ -24,6 +29,9 @@ export interface Mutant {
   /** For a bug that random runs rarely expose: the test that sets up the situation, and part of its title. */
   readonly scenario?: { readonly file: string; readonly title: string };
 }
+
+/** The sweep of fault schedules. */
+const SWEEP = "sim/schedules.long.ts";
 
 /** Clients that do nothing but wait for one another. */
 const CIRCLES = ["--lock-clients=12", "--cycles", "--clients=1"] as const;
@@ -329,18 +337,58 @@ export const MUTANTS: readonly Mutant[] = [
     scenario: { file: "router/late-node-lost.test.ts", title: "spares a returned node" },
   },
   {
+    title: "a former leader's decision that a node is lost takes effect under the next leader",
+    file: "replica/proposals.ts",
+    find: 'if (kind === "lock-node-lost") batch.cancel(index);',
+    replace: ";",
+    also: [
+      {
+        file: "cluster/members/lost-nodes.ts",
+        find: "isSingleAttempt: true",
+        replace: "isSingleAttempt: false",
+      },
+      {
+        file: "replica/forwarded-operations.ts",
+        find: "&& operation.node !== from ? NO_OP",
+        replace: "&& false ? NO_OP",
+      },
+    ],
+    scenario: { file: SWEEP, title: "BIND under a second fault" },
+  },
+  {
+    title: "a leader that is elected again keeps the session timeout of its earlier term",
+    file: "cluster/members/lost-nodes.ts",
+    find: "if (term?.ballot !== ballot) {",
+    replace: "if (term === undefined) {",
+    scenario: { file: SWEEP, title: "BIND while the leader changes" },
+  },
+  {
+    title: "a session that a slot move brings ends with a node that only its new leader has lost",
+    file: "cluster/members/lost-nodes.ts",
+    find: "term.arrivals.get(node)?.tick ?? 0",
+    replace: "0",
+    scenario: { file: SWEEP, title: "a slot move at the loss of a node" },
+  },
+  {
+    title: "a hold whose session is ending is renewed",
+    file: "machine/locks/release.ts",
+    find: "if (isHoldEnding(keyspace, holder)) return HOLD_ENDING;",
+    replace: "",
+    scenario: { file: SWEEP, title: "BIND under one fault" },
+  },
+  {
     title: "a late grant of a bound lock is delivered without confirmation",
     file: "router/lock-request.ts",
     find: "if (!isConfirmed && hasClient &&",
     replace: "if (false && hasClient &&",
-    scenario: { file: "router/bound-grant.test.ts", title: "a waiter whose node returns" },
+    scenario: { file: SWEEP, title: "BIND under one fault" },
   },
   {
     title: "a hold whose session is ending is confirmed",
     file: "machine/locks/sessions.ts",
     find: "return session.deadlineMs !== 0 && (reading",
     replace: "return false && (reading",
-    scenario: { file: "router/bound-grant.test.ts", title: "fails at any node" },
+    scenario: { file: SWEEP, title: "BIND under one fault" },
   },
   {
     title: "LOCK.CHECK overtakes the proposed end of a session",
@@ -354,7 +402,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "router/bound-grant.ts",
     find: "if (isLate && attempt",
     replace: "if (false && attempt",
-    scenario: { file: "router/bound-grant.test.ts", title: "the late claim of a ticket" },
+    scenario: { file: SWEEP, title: "BIND under one fault" },
   },
   {
     title: "a shared vote is sent before the leader's fsync",

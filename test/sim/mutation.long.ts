@@ -37,18 +37,21 @@ interface Caught {
 
 /** Bundles `entry` with one planted bug, and returns the bundle's path. */
 async function plant(directory: string, mutant: Mutant, entry: string): Promise<string> {
-  const changed = join(root, "src", mutant.file);
-  let isPlanted = false;
-  const edit = (text: string, path: string): string => {
-    if (path !== changed) return text;
-    const places = text.split(mutant.find).length - 1;
-    assert.is(places, 1, `the text to replace is ${places} times in ${mutant.file}`);
-    isPlanted = true;
-    return text.replace(mutant.find, () => mutant.replace);
+  const unplanted = new Set([mutant, ...(mutant.also ?? [])]);
+  const edit = (source: string, path: string): string => {
+    let text = source;
+    for (const one of unplanted) {
+      if (path !== join(root, "src", one.file)) continue;
+      const places = text.split(one.find).length - 1;
+      assert.is(places, 1, `the text to replace is ${places} times in ${one.file}`);
+      unplanted.delete(one);
+      text = text.replace(one.find, () => one.replace);
+    }
+    return text;
   };
   const outfile = join(directory, "planted.mjs");
   await bundle({ entry, outfile, edit });
-  assert.ok(isPlanted, `${entry} does not use ${mutant.file}`);
+  for (const { file } of unplanted) assert.unreachable(`${entry} does not use ${file}`);
   symlinkSync(join(root, "node_modules"), join(directory, "node_modules"), "dir");
   return outfile;
 }
