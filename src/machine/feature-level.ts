@@ -264,6 +264,8 @@ export const FEATURES = {
   endingHolds: 17,
   /** Nodes name their cluster's identity, and a split records that of the parent. PAXOS.IDENTITY exists. */
   clusterIdentity: 17,
+  /** A named wait never runs again after a later write of its stream or CLIENT UNBLOCK, and then stores its result. */
+  finalWaits: 17,
 } as const;
 
 /** The highest feature level that this build supports. */

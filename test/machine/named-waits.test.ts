@@ -4,6 +4,7 @@ import { keySlot, KeySlots } from "../../src/base/key-slots.ts";
 import { RECEIPT_KEPT_MS, RECEIPT_WAIT_REPLY_BYTES_MAX } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import * as errors from "../../src/machine/error-replies.ts";
+import { FEATURES } from "../../src/machine/feature-level.ts";
 import { UNDO } from "../../src/machine/receipts/named-waits.ts";
 import { isMoved, QUEUED } from "../../src/machine/results.ts";
 import { suite } from "../support/suite.ts";
@@ -212,6 +213,41 @@ suite("machine/named waits", (test) => {
 
     assert.is(tokenOf(wait.send(rig, 2)), tokenOf(grant));
     assert.is(rig.who("k"), " < ");
+  });
+
+  test("[S4] an undone request does not run again after a write that was pipelined behind it", () => {
+    for (const afterMs of [0, RECEIPT_KEPT_MS - 1]) {
+      const [rig, wait] = [new Group(0), NamedWait.lock("a", { waitMs: 0 })];
+      wait.send(rig, 1);
+      applyNamed(rig, { ...wait.name, offset: 20 }, increment("n", 1));
+      // The undo renews only the request's own receipt, so that of the write expires first.
+      wait.undo(rig.after(10), 1);
+      rig.after(afterMs);
+
+      for (const attempt of [2, 3]) assert.equal(wait.send(rig, attempt), errors.RESEND_UNKNOWN);
+      assert.is(rig.who("k"), " < ");
+    }
+  });
+
+  test("a request that cannot run again has UNKNOWN as its result, and not nil", () => {
+    for (const [level, reply] of [
+      [FEATURES.finalWaits, errors.RESEND_UNKNOWN],
+      [FEATURES.namedWaits, null],
+    ] as const) {
+      const rig = new Group(0, { level });
+      const wait = NamedWait.lock("a", { sequence: { id: "id", number: 1 } });
+      rig.acquire("k", "holder");
+      wait.send(rig, 1);
+      wait.undo(rig, 1);
+
+      assert.is(wait.send(rig, 2), errors.RESEND_UNKNOWN);
+      assert.equal(stateOf(rig.machine, wait.asker(2)), {
+        reply,
+        elsewhere: false,
+        endsMs: 0,
+        keys: 1,
+      });
+    }
   });
 
   test("pops keep their order, whatever the order of their resends", () => {

@@ -3,7 +3,7 @@
  *
  *     queued ── grant, element, timeout ──▶ decided
  *        └── undo, end of session ──▶ undone ◀──┘ undo
- *                                        └── a later copy runs again
+ *                                        └── a later copy runs again, or stores UNKNOWN
  *
  * [S9] A step has an effect only if no later attempt has reached the record.
  */
@@ -14,6 +14,7 @@ import { keySlot } from "../../base/key-slots.ts";
 import type { Reply } from "../../base/reply.ts";
 import { isError } from "../../base/reply.ts";
 import * as errors from "../error-replies.ts";
+import { FEATURES } from "../feature-level.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { findGrant, leastRemaining } from "../locks/grant.ts";
 import type { Asker } from "../locks/lock-operation.ts";
@@ -126,9 +127,19 @@ export function resumeWait(keyspace: Keyspace, copy: WaitCopy): Reply {
     if (grant !== null) return grant;
     cancel(keyspace, receipt);
   }
-  return isRepeatable(operation)
-    ? startWait(keyspace, copy, wait.deadlineMs)
-    : errors.RESEND_UNKNOWN;
+  const isFinal = keyspace.level >= FEATURES.finalWaits;
+  if (isRepeatable(operation) && !(isFinal && mayHaveLaterWrite(keyspace, copy)))
+    return startWait(keyspace, copy, wait.deadlineMs);
+  // The node would take an undone record for a timeout, although the request may have left something behind.
+  if (isFinal) markDecided(keyspace, receipt, errors.RESEND_UNKNOWN);
+  return errors.RESEND_UNKNOWN;
+}
+
+/** True if a write that was pipelined behind the request may have run, so that the request must not run after it. */
+function mayHaveLaterWrite({ receipts }: Keyspace, { operation, name, marks }: WaitCopy): boolean {
+  if ((receipts.ofStream(name).at(-1)?.offset ?? 0) > name.offset) return true;
+  // Its receipt may have expired. Nothing starts behind a request that can wait [S10].
+  return operation.waitMs === 0 && receipts.horizons.covers(name, marks);
 }
 
 /** Applies `wait-undo`. The sending node must never deliver a result that it has received for this attempt. */
@@ -229,6 +240,11 @@ function markUndone({ receipts, nowMs }: Keyspace, receipt: WaitReceipt): void {
     reply: null,
     wait: { ...receipt.wait, state: "undone" },
   });
+}
+
+/** Stores the result that every later copy gets. */
+function markDecided({ receipts, nowMs }: Keyspace, receipt: WaitReceipt, reply: Reply): void {
+  receipts.put({ ...receipt, ranMs: nowMs, reply, wait: { ...receipt.wait, state: "decided" } });
 }
 
 /** Attaches the session to the asker's node alone, so that only the loss of that node ends the wait. */
