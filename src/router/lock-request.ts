@@ -553,7 +553,9 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     this.#state = { kind: "cancelling", error, grant, progress };
     const sinceMs = this.#host.context.clock.boottimeMs();
     if (this.#undo !== null) {
-      this.#undo.now((outcome) => this.#undone(outcome, sinceMs), isGivenUp);
+      const done = (outcome: UndoOutcome): void => this.#undone(outcome, sinceMs);
+      if (isGivenUp) this.#undo.unblock(error, done);
+      else this.#undo.now(done);
       return;
     }
     const withdrawal = this.#withdrawal();

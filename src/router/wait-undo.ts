@@ -5,8 +5,9 @@
 import type { CommandName } from "../base/command-name.ts";
 import type { GroupId, Millis } from "../base/ids.ts";
 import { WAIT_MOVE_GRACE_MS } from "../base/limits.ts";
-import type { Reply } from "../base/reply.ts";
-import type { Operation } from "../machine/operation.ts";
+import type { ErrorReply, Reply } from "../base/reply.ts";
+import { FEATURES } from "../machine/feature-level.ts";
+import type { Operation, OperationOf } from "../machine/operation.ts";
 import { UNDO } from "../machine/receipts/named-waits.ts";
 import type { Anchor } from "./lane.ts";
 import type { CleanupOptions, LockCleanups } from "./lock-cleanups.ts";
@@ -47,9 +48,18 @@ export class WaitUndo {
     this.#name = name;
   }
 
-  /** For a client that no longer waits. `isGivenUp` is true for CLIENT UNBLOCK. */
-  now(done?: (outcome: UndoOutcome) => void, isGivenUp = false): void {
-    this.#send(this.#step(0, isGivenUp), { done: (reply) => done?.(outcomeOf(reply)) });
+  /** For a client that no longer waits. */
+  now(done?: (outcome: UndoOutcome) => void): void {
+    this.#send(this.#step(0), { done: (reply) => done?.(outcomeOf(reply)) });
+  }
+
+  /** Like {@link now}, for CLIENT UNBLOCK. A later copy of the request gets `error`, or nil. */
+  unblock(error: ErrorReply | null, done: (outcome: UndoOutcome) => void): void {
+    const storesError = this.#host.context.group(0).summary.level >= FEATURES.finalWaits;
+    const step = { ...this.#step(0), isGivenUp: true };
+    this.#send(error !== null && storesError ? { ...step, error: error.text } : step, {
+      done: (reply) => done(outcomeOf(reply)),
+    });
   }
 
   /**
@@ -58,7 +68,7 @@ export class WaitUndo {
    */
   beforeReply(): void {
     const request = this.#request;
-    this.#host.cleanups.send(request.firstGroup, this.#step(0, false), { anchor: request });
+    this.#host.cleanups.send(request.firstGroup, this.#step(0), { anchor: request });
   }
 
   /** For a stream that has left this node. Unless it `isMoving`, its agent may have failed. */
@@ -72,10 +82,10 @@ export class WaitUndo {
       });
     };
     const done = (reply: Reply): void => {
-      if (reply === UNDO.hasResult) this.#send(this.#step(0, false), { delayTicks });
+      if (reply === UNDO.hasResult) this.#send(this.#step(0), { delayTicks });
     };
     const prepare = isMoving && this.#operation.kind === "element" ? afterTakeover : undefined;
-    this.#send(this.#step(WAIT_MOVE_GRACE_MS, false), { prepare, done });
+    this.#send(this.#step(WAIT_MOVE_GRACE_MS), { prepare, done });
   }
 
   #send(step: Operation, options: CleanupOptions): void {
@@ -87,7 +97,7 @@ export class WaitUndo {
     });
   }
 
-  #step(graceMs: Millis, isGivenUp: boolean): Operation {
+  #step(graceMs: Millis): OperationOf<"wait-undo"> {
     const operation = this.#operation;
     const { user, stream, offset, attempt = 0 } = this.#name;
     const { self: node, boot } = this.#host.context;
@@ -100,7 +110,7 @@ export class WaitUndo {
       owner: isPop ? "" : operation.owner,
       pop: isPop ? { before: operation.before, after: operation.after } : null,
       graceMs,
-      isGivenUp,
+      isGivenUp: false,
     };
   }
 }

@@ -204,6 +204,22 @@ suite("waits on a moved stream", (test) => {
     assert.is(node.run("LOCK.QUEUE k").text, "*0\r\n");
   });
 
+  test("a move does not revive a wait that CLIENT UNBLOCK has ended", () => {
+    for (const wait of [ACQUIRE, "BLPOP l 0"]) {
+      for (const [how, reply] of [
+        ["ERROR", /\n-UNBLOCKED/],
+        ["TIMEOUT", /\n[*$]-1\r\n$/],
+      ] as const) {
+        const node = new TestNode();
+        node.run("SET k other");
+        const send = copiesOf(node, "CLIENT ID", wait);
+        node.run(`CLIENT UNBLOCK ${send().text.slice(1, -2)} ${how}`);
+
+        assert.match(send().text, reply, wait);
+      }
+    }
+  });
+
   test("LOCK.WATCH keeps its deadline", () => {
     const node = new TestNode();
     const [, version] = /:(\d+)/.exec(node.run("LOCK.WATCH k 0").text) ?? [];

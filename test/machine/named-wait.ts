@@ -49,7 +49,12 @@ export class NamedWait {
     return applyNamed(rig, name, this.#build(this.asker(attempt)));
   }
 
-  undo(rig: Rig, attempt: number, graceMs = 0): Reply {
+  undo(
+    rig: Rig,
+    attempt: number,
+    graceMs = 0,
+    more: Partial<OperationOf<"wait-undo">> = {},
+  ): Reply {
     const { user, stream, offset } = this.name;
     const { node, boot, request } = this.asker(attempt);
     const sent = this.#build(this.asker(attempt));
@@ -57,6 +62,7 @@ export class NamedWait {
       ...{ kind: "wait-undo", db: 0, keys: operationKeys(sent), graceMs, isGivenUp: false },
       ...{ user, stream, offset, attempt, node, boot, request },
       ...(sent.kind === "element-pop" ? { owner: "", pop: POP } : { owner: sent.owner, pop: null }),
+      ...more,
     });
   }
 }

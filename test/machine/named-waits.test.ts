@@ -3,6 +3,7 @@ import * as assert from "uvu/assert";
 import { keySlot, KeySlots } from "../../src/base/key-slots.ts";
 import { RECEIPT_KEPT_MS, RECEIPT_WAIT_REPLY_BYTES_MAX } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
+import { errorReply } from "../../src/base/reply.ts";
 import * as errors from "../../src/machine/error-replies.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
 import { UNDO } from "../../src/machine/receipts/named-waits.ts";
@@ -248,6 +249,27 @@ suite("machine/named waits", (test) => {
         keys: 1,
       });
     }
+  });
+
+  test("CLIENT UNBLOCK ends a wait for good, before or after the next attempt", () => {
+    for (const error of [undefined, "UNBLOCKED client unblocked"]) {
+      for (const isLate of [false, true]) {
+        const { rig, wait } = queued();
+        if (isLate) wait.send(rig, 2);
+        wait.undo(rig, 1, 0, { isGivenUp: true, ...(error !== undefined && { error }) });
+
+        assert.equal(wait.send(rig, 3), error === undefined ? null : errorReply(error));
+        assert.is(rig.who("k"), "holder < b");
+      }
+    }
+  });
+
+  test("[S9] a late CLIENT UNBLOCK leaves a claimed grant alone", () => {
+    const { rig, wait } = granted();
+    wait.send(rig, 2);
+    wait.undo(rig, 1, 0, { isGivenUp: true });
+
+    assert.is(rig.who("k"), "a < b");
   });
 
   test("pops keep their order, whatever the order of their resends", () => {

@@ -30,6 +30,7 @@ import {
   placementEntry,
   preferenceEntry,
   resentReadEntry,
+  unblockEntry,
   waitUndoEntry,
   splitEntry,
   splitTlsEntry,
@@ -491,6 +492,13 @@ suite("wire/entry-codec", (test) => {
 
     assert.equal(decodeEntry(bytes), waitUndoEntry);
     assert.equal(encodeEntry(waitUndoEntry), bytes);
+  });
+
+  test("the undo for CLIENT UNBLOCK with an error has its golden bytes", () => {
+    const bytes = golden("named-waits-v2/unblock", () => encodeEntry(unblockEntry));
+
+    assert.equal(decodeEntry(bytes), unblockEntry);
+    assert.equal(encodeEntry(unblockEntry), bytes);
   });
 
   test("a resent read has its golden bytes", () => {

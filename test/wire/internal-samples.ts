@@ -276,6 +276,11 @@ export const waitUndoEntry: Entry = {
   ],
 };
 
+export const unblockEntry: Entry = {
+  ...internalEntry,
+  operations: waitUndoEntry.operations.map((undo) => ({ ...undo, error: "UNBLOCKED" })),
+};
+
 export const resentReadEntry: Entry = {
   ...internalEntry,
   operations: [

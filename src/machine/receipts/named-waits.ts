@@ -12,10 +12,11 @@ import type { CommandName } from "../../base/command-name.ts";
 import type { Millis } from "../../base/ids.ts";
 import { keySlot } from "../../base/key-slots.ts";
 import type { Reply } from "../../base/reply.ts";
-import { isError } from "../../base/reply.ts";
+import { errorReply, isError } from "../../base/reply.ts";
 import * as errors from "../error-replies.ts";
 import { FEATURES } from "../feature-level.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
+import { endWaitUngranted } from "../locks/end-wait-ungranted.ts";
 import { findGrant, leastRemaining } from "../locks/grant.ts";
 import type { Asker } from "../locks/lock-operation.ts";
 import type { NodeBoot, Waiter } from "../locks/lock-records.ts";
@@ -149,10 +150,21 @@ export function undoWait(
   commands: MachineCommands,
 ): Reply {
   const found = keyspace.receipts.find(operation);
-  if (!isWaitReceipt(found) || operation.attempt < found.wait.attempt) return UNDO.unknown;
+  // CLIENT UNBLOCK has ended the wait for good, on whichever node its stream continues.
+  const isUnblocked = operation.isGivenUp && keyspace.level >= FEATURES.finalWaits;
+  const unblocked = operation.error === undefined ? null : errorReply(operation.error);
+  if (!isWaitReceipt(found) || operation.attempt < found.wait.attempt) {
+    const wait = isUnblocked ? found?.wait : undefined;
+    const waiter = wait === undefined ? null : keyspace.locks.sessions.waiterOf(requestOf(wait));
+    if (waiter !== null) endWaitUngranted(keyspace, waiter, unblocked, "cancelled");
+    return UNDO.unknown;
+  }
   const receipt = claim(keyspace, found, operation, operation.attempt);
   const { state, session } = receipt.wait;
-  if (state === "undone") return UNDO.nothingLeft;
+  if (state === "undone") {
+    if (isUnblocked) markDecided(keyspace, receipt, unblocked);
+    return UNDO.nothingLeft;
+  }
   const reply = resultOf(keyspace, receipt);
   if (state === "decided" && receipt.reply !== undefined && (reply === null || isError(reply)))
     return UNDO.nothingLeft;
@@ -165,6 +177,7 @@ export function undoWait(
   }
   if (revert(keyspace, operation, receipt, commands)) {
     markUndone(keyspace, receipt);
+    if (isUnblocked) markDecided(keyspace, receipt, unblocked);
     return UNDO.nothingLeft;
   }
   // The owner may have held the lock before, and an element may have moved to another list.
