@@ -20,6 +20,15 @@ export interface CommandName {
   readonly attempt?: number;
 }
 
+/** A stream whose connection has ended while it had unanswered commands. */
+export interface EndedStream {
+  readonly stream: string;
+  /** The application has the replies up to this offset, and will never get a later one. */
+  readonly answered: number;
+  /** Higher than the attempt of every copy. */
+  readonly attempt: number;
+}
+
 export const STREAM_ID_BYTES = 16;
 
 /** True if the name can be encoded. Its numbers come from an agent, which may be faulty. */

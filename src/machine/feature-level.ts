@@ -266,6 +266,8 @@ export const FEATURES = {
   clusterIdentity: 17,
   /** A named wait never runs again after a later write of its stream or CLIENT UNBLOCK, and then stores its result. */
   finalWaits: 17,
+  /** An agent cancels the undelivered waits of its ended connections, and a named pop records how to undo it. */
+  endedStreams: 17,
 } as const;
 
 /** The highest feature level that this build supports. */

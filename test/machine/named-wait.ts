@@ -1,5 +1,5 @@
 /** A command of an agent's stream that may wait. Attempt N comes from node N. */
-import type { CommandName } from "../../src/base/command-name.ts";
+import type { CommandName, EndedStream } from "../../src/base/command-name.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import type { Asker, LockAcquireOperation } from "../../src/machine/locks/lock-operation.ts";
 import { streamSessionId } from "../../src/machine/locks/stream-session.ts";
@@ -47,6 +47,14 @@ export class NamedWait {
   send(rig: Rig, attempt: number): Reply {
     const name = { ...this.name, isResent: attempt > 1, attempt };
     return applyNamed(rig, name, this.#build(this.asker(attempt)));
+  }
+
+  /** The agent reports that the connection has ended, after `attempt` copies. Returns the number of cancelled waits. */
+  end(rig: Rig, attempt: number, more: Partial<EndedStream> = {}, isDryRun = false): Reply {
+    const streams = [{ stream: this.name.stream, answered: 0, attempt: attempt + 1, ...more }];
+    const expected = { version: rig.machine.inspect.ownership.facts.version };
+    const operation = { kind: "streams-ended", streams, isDryRun } as const;
+    return rig.apply({ kind: "guard", expected, operation });
   }
 
   undo(

@@ -304,6 +304,50 @@ suite("machine/named waits", (test) => {
     }
   });
 
+  test("[S9] the end of a stream removes its waiter or releases its grant, and no late copy runs", () => {
+    for (const [{ rig, wait }, before, after] of [
+      [queued(), "holder < a b", "holder < b"],
+      [granted(), "a < b", "b < "],
+    ] as const) {
+      assert.equal([wait.end(rig, 2, {}, true), rig.who("k")], [1, before]);
+      assert.equal([wait.end(rig, 2), wait.end(rig, 2)], [1, 0]);
+      assert.equal([wait.send(rig, 2), rig.who("k")], [errors.RESEND_UNKNOWN, after]);
+    }
+  });
+
+  test("[S9] the end of a stream spares a delivered grant, a retried one, and those of other streams", () => {
+    const { rig, wait } = granted();
+    assert.is(wait.end(rig, 1, { answered: wait.name.offset }), 0);
+    assert.is(NamedWait.lock("b").end(rig, 1), 0);
+    rig.acquire("k", "a", { session: "another connection" });
+    wait.end(rig, 1);
+
+    assert.is(rig.who("k"), "a < b");
+  });
+
+  test("an undone wait needs no write at the end of its stream, unless a copy may still arrive", () => {
+    const { rig, wait } = queued();
+    wait.undo(rig, 1);
+
+    assert.equal([wait.end(rig, 1), wait.end(rig, 2)], [0, 1]);
+    assert.is(wait.send(rig, 2), errors.RESEND_UNKNOWN);
+  });
+
+  test("[S9] the end of a stream puts its element back once, also after a slot move", () => {
+    for (const moves of [false, true]) {
+      const [from, to] = [new Group(0), new Group(1)];
+      const wait = NamedWait.pop("a", ["jobs"]);
+      wait.send(from, 1);
+      run(from, "rpush", "jobs", "x", "y");
+      if (moves) from.move(to, slotOf("jobs"));
+      for (const rig of [from, to, from, to]) wait.end(rig, 1);
+      const owner = moves ? to : from;
+      wait.undo(owner, 1);
+
+      assert.equal(run(owner, "lpop", "jobs", "9"), ["x", "y"]);
+    }
+  });
+
   test("a name that is reused for another command gets no result", () => {
     const { rig, wait } = granted();
 

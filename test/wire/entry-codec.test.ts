@@ -30,6 +30,7 @@ import {
   placementEntry,
   preferenceEntry,
   resentReadEntry,
+  streamsEndedEntry,
   unblockEntry,
   waitUndoEntry,
   splitEntry,
@@ -501,6 +502,13 @@ suite("wire/entry-codec", (test) => {
     assert.equal(encodeEntry(unblockEntry), bytes);
   });
 
+  test("the end of streams has its golden bytes", () => {
+    const bytes = golden("named-waits-v2/streams-ended", () => encodeEntry(streamsEndedEntry));
+
+    assert.equal(decodeEntry(bytes), streamsEndedEntry);
+    assert.equal(encodeEntry(streamsEndedEntry), bytes);
+  });
+
   test("a resent read has its golden bytes", () => {
     const bytes = golden("receipts-v1/resent-read", () => encodeEntry(resentReadEntry));
 
@@ -545,6 +553,7 @@ suite("wire/entry-codec", (test) => {
         preferenceEntry,
         resentReadEntry,
         waitUndoEntry,
+        streamsEndedEntry,
       ),
       new Set(kinds),
     );

@@ -281,6 +281,17 @@ export const unblockEntry: Entry = {
   operations: waitUndoEntry.operations.map((undo) => ({ ...undo, error: "UNBLOCKED" })),
 };
 
+export const streamsEndedEntry: Entry = {
+  ...internalEntry,
+  operations: [
+    {
+      kind: "streams-ended",
+      streams: [{ stream: "0123456789abcdef", answered: 300, attempt: 2 }],
+      isDryRun: false,
+    },
+  ],
+};
+
 export const resentReadEntry: Entry = {
   ...internalEntry,
   operations: [

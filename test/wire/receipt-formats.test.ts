@@ -99,6 +99,24 @@ suite("wire/receipt formats", (test) => {
       assert.equal([...bytes], [...golden(`named-waits-v1/${name}`, () => bytes)]);
   });
 
+  test("the row and packet of a pop that records how to undo it match their golden bytes", () => {
+    const rig = new Group(0, { level: FEATURES.endedStreams });
+    NamedWait.pop("a", ["k"]).send(rig, 1);
+    const row = rig.machine.checkpoints.take().changed.find(({ kind }) => kind === "wait-receipt");
+    assert.ok(row);
+    rig.leave(new Group(1));
+    const written = {
+      row: encodeStateRow(row),
+      packet: Buffer.from(rig.machine.inspect.document("packet"), "latin1"),
+    };
+
+    assert.equal(decodeStateRow(written.row), row);
+    for (const [name, bytes] of Object.entries(written)) {
+      assert.match(Buffer.from(bytes).toString("latin1"), "0 lmpop left");
+      assert.equal([...bytes], [...golden(`named-waits-v2/${name}`, () => bytes)]);
+    }
+  });
+
   test("a packet with receipts and horizons matches its golden bytes", () => {
     const [from, to, lost] = [new Group(0, LEVEL), new Group(1, LEVEL), new Group(2, LEVEL)];
     applyNamed(from, NAME, increment("n", 1));

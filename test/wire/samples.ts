@@ -333,6 +333,10 @@ const fields: {
     ...{ ...startFields, request: row, owner: text, graceMs: time, isGivenUp: fc.boolean() },
     pop: fc.option(recordOf({ before: fc.array(text), after: fc.array(text) })),
   },
+  "streams-ended": {
+    streams: fc.array(recordOf({ stream: text, answered: row, attempt: row })),
+    isDryRun: fc.boolean(),
+  },
   "resent-read": {
     ...{ user: text, stream: text, offset: row, stamp: time },
     operation: recordOf({ kind: tag("get"), ...keyFields }),

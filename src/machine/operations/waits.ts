@@ -1,11 +1,13 @@
-/** The operation with which a node gives up a named wait, see `receipts/named-waits.ts`. */
+/** The operations with which a node gives up named waits, see `receipts/named-waits.ts`. */
 import { FEATURES } from "../feature-level.ts";
+import { cancelEndedStreams } from "../receipts/ended-streams.ts";
 import { undoWait } from "../receipts/named-waits.ts";
 import { defineOperation } from "./definition.ts";
 import {
   db,
   flag,
   keys,
+  listOf,
   node,
   nullable,
   number,
@@ -54,4 +56,23 @@ export const WAIT_UNDO = defineOperation({
   level: ({ error }) => (error === undefined ? FEATURES.namedWaits : FEATURES.finalWaits),
   isWrite: true,
   apply: (keyspace, operation, host) => undoWait(keyspace, operation, host.commands),
+});
+
+/** Cancels the undelivered waits of streams that have ended. Returns their number. */
+export const STREAMS_ENDED = defineOperation({
+  kind: "streams-ended",
+  code: 211,
+  fields: {
+    streams: listOf({
+      ...recordOf({ stream: text, answered: varint, attempt: varint }),
+      size: ({ stream }) => 2 * stream.length,
+    }),
+    /** True if the waits are only counted. */
+    isDryRun: flag,
+  },
+}).implement({
+  level: FEATURES.endedStreams,
+  isWrite: ({ isDryRun }) => !isDryRun,
+  needsGuard: true,
+  apply: (keyspace, operation, host) => cancelEndedStreams(keyspace, operation, host.commands),
 });

@@ -20,7 +20,7 @@ import { endWaitUngranted } from "../locks/end-wait-ungranted.ts";
 import { findGrant, leastRemaining } from "../locks/grant.ts";
 import type { Asker } from "../locks/lock-operation.ts";
 import type { NodeBoot, Waiter } from "../locks/lock-records.ts";
-import { putBack, putBackOperation } from "../locks/pops/elements.ts";
+import { canPutBack, putBack, putBackOperation } from "../locks/pops/elements.ts";
 import { giveUp, withdraw } from "../locks/release.ts";
 import { detachSession, keepAlive } from "../locks/sessions.ts";
 import type { Operation, OperationOf } from "../operation.ts";
@@ -31,7 +31,7 @@ import type { KeyMarks } from "./key-marks.ts";
 import type { WaitReceipt } from "./receipt.ts";
 import { isWaitReceipt, storableWaitReply } from "./receipt.ts";
 import type { Copy, WaitRecord } from "./wait-record.ts";
-import { requestOf } from "./wait-record.ts";
+import { popProperty, requestOf } from "./wait-record.ts";
 
 type WaitOperation = OperationOf<"lock-acquire" | "lock-acquire-all" | "element-pop">;
 type UndoOperation = OperationOf<"wait-undo">;
@@ -80,6 +80,7 @@ export function startWait(
     attempt,
     deadlineMs,
     endsMs: isPop ? (keyspace.locks.elements.answers.find(asker)?.endsMs ?? 0) : 0,
+    ...popProperty(isPop && keyspace.level >= FEATURES.endedStreams ? popText(operation) : ""),
   };
   const stored = isQueued(reply) ? null : storableWaitReply(reply);
   const [kinds, ranMs] = [kindsOf(operation), keyspace.nowMs];
@@ -184,6 +185,36 @@ export function undoWait(
   if (operation.pop !== null || !isList(reply)) return [reply];
   const grant = currentGrant(keyspace, operation, reply);
   return grant === null ? UNDO.nothingLeft : [grant];
+}
+
+/**
+ * Undoes a wait whose agent will never deliver its result [S9]. `attempt` must be above that of every copy, so that none
+ * runs again.
+ */
+export function cancelForGood(
+  keyspace: Keyspace,
+  found: WaitReceipt,
+  attempt: number,
+  commands: MachineCommands,
+): void {
+  const receipt = claim(keyspace, found, found.wait.claimant, attempt);
+  const { state, pop, endsMs } = receipt.wait;
+  if (state === "undone") return;
+  if (state === "queued" || !receipt.kinds.endsWith("element-pop"))
+    return cancel(keyspace, receipt);
+  if (pop === undefined) return;
+  const [db, command = "", end = ""] = pop.split(" ");
+  const request = { db: Number(db), before: [command], after: [end] };
+  const back = putBackOperation(request, resultOf(keyspace, receipt), endsMs);
+  if (back?.kind !== "element-put-back") return;
+  const { hasMoved, slots } = keyspace.ownership;
+  if (hasMoved && !slots.has(keySlot(back.db, back.key))) return;
+  if (!isError(putBack(keyspace, back, commands))) markUndone(keyspace, receipt);
+}
+
+/** See {@link WaitRecord.pop}. */
+function popText({ db, pop }: OperationOf<"element-pop">): string {
+  return canPutBack(pop) ? `${db} ${pop.before[0]} ${pop.after[0]}` : "";
 }
 
 /**

@@ -82,6 +82,14 @@ export class ReceiptTable {
     return this.#users.get(user)?.streams.get(stream) ?? NONE;
   }
 
+  /** Returns the receipts of a stream under all its logins, in an order that can differ between replicas. */
+  ofAnyUser(stream: string): Receipt[] {
+    const found: Receipt[] = [];
+    for (const { streams } of this.#users.values())
+      for (const receipt of streams.get(stream) ?? NONE) found.push(receipt);
+    return found;
+  }
+
   /** Call {@link limit} afterwards. */
   add(contents: ReceiptContents): void {
     this.#insert(this.#rows.take(), contents);

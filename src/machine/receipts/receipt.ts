@@ -133,4 +133,5 @@ export function digestReceipt(digest: Digest, receipt: Receipt): void {
   const { state, slot, session, origin, claimant, attempt, deadlineMs, endsMs } = receipt.wait;
   for (const number of [slot, attempt, deadlineMs, endsMs]) digest.addNumber(number);
   for (const text of [state, session, idOfCopy(origin), idOfCopy(claimant)]) digest.addString(text);
+  if (receipt.wait.pop !== undefined) digest.addString(receipt.wait.pop);
 }

@@ -32,6 +32,8 @@ export interface WaitRecord {
   readonly deadlineMs: Millis;
   /** The group time at which the key of a popped element expires, or 0. */
   readonly endsMs: Millis;
+  /** For a pop that can be undone: its database, command and end of the key, with spaces between them. Since level 17. */
+  readonly pop?: string;
 }
 
 const COPY_FIELDS = (fields: RowFields, from: Copy): Copy => ({
@@ -49,7 +51,13 @@ export const WAIT_FIELDS = (fields: RowFields, from: WaitRecord): WaitRecord => 
   attempt: fields.varint(from.attempt),
   deadlineMs: fields.number(from.deadlineMs),
   endsMs: fields.number(from.endsMs),
+  ...popProperty(fields.lastText(from.pop ?? "")),
 });
+
+/** An empty property would change the packets of earlier levels. */
+export function popProperty(pop: string): Pick<WaitRecord, "pop"> {
+  return pop === "" ? {} : { pop };
+}
 
 export function idOfCopy({ node, boot, request }: Copy): string {
   return `${node}.${boot}.${request}`;
