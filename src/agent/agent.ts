@@ -3,6 +3,7 @@ import type { Millis } from "../base/ids.ts";
 import { AGENT_PATIENCE_MS } from "../base/limits.ts";
 import type { Following } from "./address-list.ts";
 import { AddressList } from "./address-list.ts";
+import { EndedStreams } from "./ended-streams.ts";
 import type { Login } from "./frames.ts";
 import { LATE_MS } from "./frames.ts";
 import { Judge, TROUBLE_TEXTS } from "./judge.ts";
@@ -52,6 +53,7 @@ export class Agent {
   readonly #judge = new Judge();
   readonly #outage = new Outage();
   readonly #reporter: Reporter;
+  readonly #ended: EndedStreams;
   readonly #streamOwner: StreamOwner;
   readonly #streams = new Map<Stream, Connection>();
   readonly #relays = new Set<Relay>();
@@ -99,6 +101,7 @@ export class Agent {
     };
     this.#ports = ports;
     this.#vacancy = { from: null, reason: "it is ready", sinceMs: ports.clock.monotonicMs() };
+    this.#ended = new EndedStreams(ports.clock, () => this.#current);
     this.#streamOwner = {
       ports,
       input: { bytes: 0 },
@@ -117,6 +120,8 @@ export class Agent {
       closed: (stream) => {
         this.#streams.delete(stream);
         this.#homeless.delete(stream);
+        const { leftBehind } = stream;
+        if (leftBehind !== null) this.#ended.add(leftBehind);
         this.#stopIfDone();
       },
     };
@@ -291,6 +296,7 @@ export class Agent {
     this.#considerReturn(nowMs);
     this.#endWaits(nowMs);
     this.#reporter.tick(nowMs);
+    this.#ended.send();
     const isUrgent = this.#probe(nowMs, hasTrouble);
     const pace = this.#listening.size > 0 ? "listening" : "idle";
     this.#schedule(TICK_MS[isUrgent || !isSettled || this.#waiting.size > 0 ? "busy" : pace]);
@@ -361,7 +367,7 @@ export class Agent {
         this.#use(better);
       }
       // The other streams stay until the link closes, so that a false alarm does not close them [S6].
-      moveAll([...link.streams.values()].filter(({ isResumable }) => isResumable));
+      moveAll([...link.streams.values()].filter(({ mayLeave }) => mayLeave));
     }
     return hasTrouble;
   }

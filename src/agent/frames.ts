@@ -8,6 +8,7 @@ import { parseEndpoint } from "../base/address.ts";
 import { unreachable } from "../base/assert.ts";
 import { ByteReader, ByteWriter } from "../base/bytes.ts";
 import type { ClusterIdentity } from "../base/cluster-identity.ts";
+import type { EndedStream } from "../base/command-name.ts";
 import { STREAM_ID_BYTES } from "../base/command-name.ts";
 import type { Millis, NodeId, WallMillis } from "../base/ids.ts";
 import type { SelfReport } from "./self-report.ts";
@@ -50,6 +51,9 @@ export const CREDIT_BYTES_MIN = WINDOW_BYTES / 4;
 
 /** Each `data` frame uses this much of the window in addition to its payload, for the memory that it takes. */
 export const DATA_OVERHEAD_BYTES = 128;
+
+/** The streams in one `cancel` frame. A node looks each one up under every user. */
+export const CANCEL_STREAMS_MAX = 64;
 
 /** The intervals of a node's heartbeats: on a link that its agent watches, and on any other. */
 export const HEARTBEAT_MS = { watched: 200, other: 1_000 } as const;
@@ -148,7 +152,14 @@ export interface ReportFrame {
   readonly saysGoodbye?: true;
 }
 
+/** Cancels the waits of streams that have ended. A link has one such request at a time. Since revision 4. */
+export interface CancelFrame {
+  readonly kind: "cancel";
+  readonly streams: readonly EndedStream[];
+}
+
 export type AgentFrame =
+  | CancelFrame
   | RevisionFrame
   | OpenFrame
   | DataFrame
@@ -258,6 +269,8 @@ export interface ClusterFrame {
 }
 
 export type NodeFrame =
+  /** The reply to `cancel`. Unless it `isDone`, the agent must ask again. */
+  | { readonly kind: "cancelled"; readonly isDone: boolean }
   | RevisionFrame
   | ClusterFrame
   | LeaderlessFrame
@@ -292,6 +305,8 @@ const CODES = {
   nodes: 12,
   cluster: 13,
   restamp: 17,
+  cancel: 40,
+  cancelled: 41,
 };
 
 const OUT_FLAGS = { isResumable: 1, isListening: 2, hasState: 4, hasCursor: 8, endsWait: 16 };
@@ -334,6 +349,17 @@ export function writeFrame(writer: ByteWriter, frame: AgentFrame | NodeFrame): v
       break;
     case "tie":
       writer.varint(frame.offset);
+      break;
+    case "cancel":
+      writer.u8(frame.streams.length);
+      for (const { stream, answered, attempt } of frame.streams) {
+        writer.text(stream);
+        writer.varint(answered);
+        writer.varint(attempt);
+      }
+      break;
+    case "cancelled":
+      writer.u8(Number(frame.isDone));
       break;
     case "nodes":
       writer.text(frame.cluster);
@@ -465,6 +491,7 @@ function readAgentFrame(reader: ByteReader): AgentFrame | null {
   if (code === CODES.report) return readReport(reader);
   if (code === CODES["report-moved"]) return { kind: "report-moved" };
   if (code === CODES.watch) return { kind: "watch", isWatched: readFlag(reader) };
+  if (code === CODES.cancel) return readCancel(reader);
   if (code === CODES.follow) return { kind: "follow" };
   if (code === CODES.probe) return { kind: "probe", isUrgent: readFlag(reader) };
   const handle = reader.varint();
@@ -499,6 +526,16 @@ function readReport(reader: ByteReader): ReportFrame {
     login: readLogin(reader),
   };
   return reader.remaining > 0 && readFlag(reader) ? { ...frame, saysGoodbye: true } : frame;
+}
+
+function readCancel(reader: ByteReader): CancelFrame | null {
+  const streams = Array.from({ length: reader.u8() }, () => ({
+    stream: reader.text(),
+    answered: reader.varint(),
+    attempt: reader.varint(),
+  }));
+  const hasIds = streams.every(({ stream }) => stream.length === STREAM_ID_BYTES);
+  return hasIds && streams.length <= CANCEL_STREAMS_MAX ? { kind: "cancel", streams } : null;
 }
 
 function readCredit(reader: ByteReader, handle: number): CreditFrame | RevisionFrame {
@@ -544,6 +581,7 @@ function readNodeFrame(reader: ByteReader): NodeFrame | null {
   }
   if (code === CODES.leaderless) return { kind: "leaderless", isLeaderless: readFlag(reader) };
   if (code === CODES.cluster) return { kind: "cluster", cluster: readCluster(reader) };
+  if (code === CODES.cancelled) return { kind: "cancelled", isDone: readFlag(reader) };
   if (code === CODES.nodes) return readNodes(reader);
   if (code === CODES.status) return readStatus(reader);
   const handle = reader.varint();

@@ -2,6 +2,7 @@
 import { ByteWriter, latin1 } from "../base/bytes.ts";
 import type { ClusterIdentity } from "../base/cluster-identity.ts";
 import { withoutIdentity } from "../base/cluster-identity.ts";
+import type { EndedStream } from "../base/command-name.ts";
 import type { Millis, WallMillis } from "../base/ids.ts";
 import type { AgentFrame, CloseFrame, NodesFrame, OutFrame, StatusFrame } from "./frames.ts";
 import {
@@ -80,6 +81,7 @@ export class Link<Stream extends LinkedStream> {
   #owesGoodbye = false;
   #isClosed = false;
   #isFlushScheduled = false;
+  #onCancelled: ((isDone: boolean) => void) | null = null;
   #greeting: ReplyLine | null = new ReplyLine();
   readonly #ports: AgentPorts;
   readonly #owner: LinkOwner;
@@ -160,6 +162,17 @@ export class Link<Stream extends LinkedStream> {
     if (this.#hasRequestedNodes || this.revision < REVISIONS.v0_13) return;
     this.#hasRequestedNodes = true;
     this.send({ kind: "follow" });
+  }
+
+  get canCancel(): boolean {
+    const isIdle = this.#onCancelled === null;
+    return isIdle && this.revision >= REVISIONS.v0_14 && this.status?.state === "ready";
+  }
+
+  /** Asks the node to cancel the waits of ended streams. `done` is never called if the link closes first. */
+  cancel(streams: readonly EndedStream[], done: (isDone: boolean) => void): void {
+    this.#onCancelled = done;
+    this.send({ kind: "cancel", streams });
   }
 
   /** Returns the stream's handle on this link. */
@@ -270,6 +283,10 @@ export class Link<Stream extends LinkedStream> {
       this.#ledAtMs = frame.isLeaderless ? Infinity : this.heardAtMs;
     } else if (frame.kind === "cluster") {
       this.cluster = frame.cluster;
+    } else if (frame.kind === "cancelled") {
+      const done = this.#onCancelled;
+      this.#onCancelled = null;
+      done?.(frame.isDone);
     } else if (frame.kind === "nodes") {
       this.nodes = frame;
       this.#owner.nodesCame();

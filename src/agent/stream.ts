@@ -1,5 +1,6 @@
 /** One connection of the application. It is attached to at most one link, and to none while it is idle after a move. */
 import { latin1 } from "../base/bytes.ts";
+import type { EndedStream } from "../base/command-name.ts";
 import { STREAM_ID_BYTES } from "../base/command-name.ts";
 import type { Millis } from "../base/ids.ts";
 import { AGENT_KEPT_BYTES_MAX, STREAM_KEPT_BYTES_MAX } from "../base/limits.ts";
@@ -126,6 +127,19 @@ export class Stream implements PipeEvents, LinkedStream {
   /** True if the stream may leave a link that is still open. */
   get isResumable(): boolean {
     return this.#answered >= this.#tiedThrough && this.#canContinue;
+  }
+
+  /** Like {@link isResumable}, but also true if the application has given up, so that a move closes the stream. */
+  get mayLeave(): boolean {
+    return this.isResumable || (this.#hasGivenUp && this.#tiedThrough <= this.#answered);
+  }
+
+  /** For a closed stream: the unanswered commands whose waits must be cancelled, or null. */
+  get leftBehind(): EndedStream | null {
+    // The parts that the application has received can include complete replies beyond `answered`.
+    if (this.#output.isInsideReply) return null;
+    if (this.#answered >= Math.max(this.#sent, this.#resentThrough)) return null;
+    return { stream: this.#id, answered: this.#answered, attempt: this.#attempt };
   }
 
   get #canContinue(): boolean {
@@ -404,7 +418,7 @@ export class Stream implements PipeEvents, LinkedStream {
     const listens = this.#link !== null && this.#isListening && this.isResumable;
     if (listens !== this.#listens) this.#owner.listens(this, listens);
     this.#listens = listens;
-    const isWaiting = this.#link !== null && this.#answered < this.#sent && this.isResumable;
+    const isWaiting = this.#link !== null && this.#answered < this.#sent && this.mayLeave;
     if (isWaiting === this.#isWaiting) return;
     this.#isWaiting = isWaiting;
     this.#owner.waits(this, isWaiting);

@@ -1369,6 +1369,9 @@ export const STREAM_KEPT_BYTES_MAX = 4 * 1024 * 1024;
 /** Unanswered input that an agent keeps for all connections. Above it, a connection may keep only 256 KB. */
 export const AGENT_KEPT_BYTES_MAX = 64 * 1024 * 1024;
 
+/** Ended connections whose waits an agent has yet to cancel. Above it, the oldest can leave a lock or an element behind. */
+export const ENDED_STREAMS_MAX = 50_000;
+
 /** Memory for partly received replies in an agent. Above it, a connection cannot move during a large reply. */
 export const AGENT_OUTPUT_BYTES_MAX = 32 * 1024 * 1024;
 

@@ -35,6 +35,15 @@ const agentFrame: fc.Arbitrary<AgentFrame> = fc.oneof(
   tie,
   fc.record({ kind: fc.constantFrom("end" as const, "leave" as const), handle: number }),
   fc.record({ kind: kind("follow") }),
+  fc.record({
+    kind: kind("cancel"),
+    streams: fc.array(
+      fc.record(
+        { stream: fc.constant("0123456789abcdef"), answered: number, attempt: number },
+        { noNullPrototype: true },
+      ),
+    ),
+  }),
   fc.record({ kind: kind("restamp"), handle: number, stamp: number }),
   fc.record({ kind: kind("watch"), isWatched: fc.boolean() }),
   fc.record({ kind: kind("probe"), isUrgent: fc.boolean() }),
@@ -63,6 +72,7 @@ const nodeFrame: fc.Arbitrary<NodeFrame> = fc.oneof(
     splitClusters: fc.array(textOf()),
   }),
   fc.record({ kind: kind("leaderless"), isLeaderless: fc.boolean() }),
+  fc.record({ kind: kind("cancelled"), isDone: fc.boolean() }),
   fc.record({
     kind: kind("cluster"),
     cluster: fc.record({
@@ -185,6 +195,8 @@ suite("link frames", (test) => {
       { kind: "follow" },
       { kind: "nodes", cluster: "c", addresses: ["a:1"], splitClusters: ["d"] },
       { kind: "leaderless", isLeaderless: true },
+      { kind: "cancel", streams: [{ stream: "0123456789abcdef", answered: 3, attempt: 2 }] },
+      { kind: "cancelled", isDone: true },
       { kind: "part", handle: 1, bytes: a },
       { kind: "close", handle: 1, reason: "refused", error: "e" },
       {
@@ -207,6 +219,8 @@ suite("link frames", (test) => {
         "0b",
         "0c01630103613a31010164",
         "1e01",
+        "280110303132333435363738396162636465660302",
+        "2901",
         "0a01aa",
         "0801010165",
         "090102016301010708",

@@ -13,6 +13,7 @@ import {
 import { formatEndpoint } from "../../base/address.ts";
 import { ByteWriter } from "../../base/bytes.ts";
 import type { ClusterIdentity } from "../../base/cluster-identity.ts";
+import type { EndedStream } from "../../base/command-name.ts";
 import type { Millis } from "../../base/ids.ts";
 import type { ErrorReply } from "../../base/reply.ts";
 import { descriptorOf, readDirectly, writeDirectly } from "../../transport/direct-io.ts";
@@ -46,6 +47,8 @@ export interface LinkHost extends StreamHost {
   /** Counts the link for the tenant of this connection. Returns false if that tenant has no room for it. */
   admit(link: Link, connection: Connection): boolean;
   wantsFlush(link: Link): void;
+  /** Calls `done` later, with false if the agent must ask again. */
+  cancelWaits(streams: readonly EndedStream[], done: (isDone: boolean) => void): void;
   /** `problem` says how the agent has broken the protocol. */
   closed(link: Link, problem: string | null): void;
 }
@@ -69,6 +72,7 @@ export class Link implements StreamCarrier, AnonymousClient {
   #isAdmitted = false;
   #isWatched = false;
   #isCongested = false;
+  #isCancelling = false;
   #isFlushWanted = false;
   #hasAnsweredProbe = false;
   #isClosed = false;
@@ -268,6 +272,7 @@ export class Link implements StreamCarrier, AnonymousClient {
       this.#isWatched = frame.isWatched;
       return true;
     }
+    if (frame.kind === "cancel") return this.#cancel(frame.streams);
     if (frame.kind === "open") return this.#open(frame);
     const stream = this.streams.get(frame.handle);
     // The node may have closed the stream while the frame was on its way.
@@ -278,6 +283,16 @@ export class Link implements StreamCarrier, AnonymousClient {
     if (frame.kind === "restamp") return stream.restamp(frame.stamp);
     if (frame.kind === "end") return stream.socket.receiveEnd();
     stream.abandon("moving");
+    return true;
+  }
+
+  #cancel(streams: readonly EndedStream[]): boolean {
+    if (this.#isCancelling || this.revision < REVISIONS.v0_14) return false;
+    this.#isCancelling = true;
+    this.#host.cancelWaits(streams, (isDone) => {
+      this.#isCancelling = false;
+      this.send({ kind: "cancelled", isDone });
+    });
     return true;
   }
 

@@ -27,6 +27,7 @@ import { Link } from "./link.ts";
 import type { UserDirectory } from "./linked-agent.ts";
 import { MessageLog } from "./message-log.ts";
 import { NodeList } from "./node-list.ts";
+import { cancelWaits } from "./stream-cancels.ts";
 import type { StreamSocket } from "./stream-socket.ts";
 
 /** A node reports to its agents for each such period of work without a flush. With many links, that is work too. */
@@ -213,6 +214,7 @@ export class Links {
       run: (args, connection) => server.run(args, connection),
       identity: () => this.#identity.current,
       status: (request) => this.#status(request),
+      cancelWaits: (streams, done) => cancelWaits(this.#core, streams, done),
       connect: (link, socket, frame) => this.#connect(link, socket, frame),
       admit: ({ id }, connection) => server.admit(id, connection),
       wantsFlush: (link) => {
