@@ -189,6 +189,10 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     return this.#progress?.kind === "queued";
   }
 
+  get isRepeatable(): boolean {
+    return this.#undo?.isRepeatable === true;
+  }
+
   /** True once the request has left the table for good. */
   get isFinished(): boolean {
     return this.#progress === null;

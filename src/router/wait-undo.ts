@@ -8,7 +8,7 @@ import { WAIT_MOVE_GRACE_MS } from "../base/limits.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import type { Operation, OperationOf } from "../machine/operation.ts";
-import { UNDO } from "../machine/receipts/named-waits.ts";
+import { isRepeatable, UNDO } from "../machine/receipts/named-waits.ts";
 import type { Anchor } from "./lane.ts";
 import type { CleanupOptions, LockCleanups } from "./lock-cleanups.ts";
 import type { LockRequestOperation } from "./lock-replies.ts";
@@ -46,6 +46,11 @@ export class WaitUndo {
     this.#request = request;
     this.#operation = operation;
     this.#name = name;
+  }
+
+  /** True if a later attempt would run the request again, once it is undone. */
+  get isRepeatable(): boolean {
+    return isRepeatable(this.#operation);
   }
 
   /** For a client that no longer waits. */

@@ -54,6 +54,8 @@ const DELAYS_CLOSE = PAUSE.backPressure | PAUSE.postponed | PAUSE.heavyWindow;
 
 /** The request on which a connection is blocked. */
 export interface Blocker {
+  /** True for a named wait that continues if its agent resends it after `WAIT_LOST`. */
+  readonly isRepeatable?: boolean;
   /** Ends the wait with an error or, if `error` is null, as if it had timed out. */
   interrupt(error: ErrorReply | null): void;
   /** Ends the wait because the user has lost its permission. Implement it if {@link interrupt} is not sufficient. */

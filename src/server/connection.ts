@@ -19,7 +19,7 @@ import { causeOf, isError } from "../base/reply.ts";
 import { isSubscriber } from "../commands/redis/pubsub.ts";
 import type { RequestDecoder } from "../resp/decoder.ts";
 import { replyBytes } from "../resp/reply-size.ts";
-import { REPLY_FAILED, WAIT_STOPPED } from "../group/error-replies.ts";
+import { REPLY_FAILED, WAIT_LOST, WAIT_STOPPED } from "../group/error-replies.ts";
 import type { RequestTrace } from "../group/request-trace.ts";
 import type { AnonymousClient, AnonymousMemory } from "./anonymous-memory.ts";
 import { UNSENT_WEIGHT } from "./anonymous-memory.ts";
@@ -396,7 +396,7 @@ export class Connection implements ReplyOwner, Subscriber, AnonymousClient {
     if (pending.started !== null) finishStarted(pending, pending.reply);
     if (this.lifecycle.isClosed) return;
     const wasBlocked = pending === this.input.blocked;
-    if (wasBlocked && this.stream !== null && pending.reply === WAIT_STOPPED) {
+    if (wasBlocked && this.stream !== null && this.#isLeftToAgent(pending.reply)) {
       pending.done = false;
       return this.stream.waitStopped();
     }
@@ -424,6 +424,12 @@ export class Connection implements ReplyOwner, Subscriber, AnonymousClient {
     if (this.#output.queue.replyBytes > CONNECTION_REPLY_BYTES_MAX) this.cutOff();
     else if (wasBlocked || hasOpened) this.input.takeTurn();
     else if ((this.input.pausedBy & PAUSE.backPressure) !== 0) this.input.resume();
+  }
+
+  /** Libraries do not repeat a wait after an error, so the stream is dropped, and its agent resends the wait. */
+  #isLeftToAgent(reply: Reply): boolean {
+    if (reply !== WAIT_LOST) return reply === WAIT_STOPPED;
+    return this.input.blocker?.isRepeatable === true && this.stream?.isResumable === true;
   }
 
   #heavyAnswered({ reply, startedAtMs }: PendingReply): void {

@@ -328,8 +328,11 @@ function currentGrant(
 }
 
 /** Undoing takes back neither a SEQ number nor the count that LOCK.ACQUIREALL has added to an earlier hold. */
-function isRepeatable(operation: WaitOperation): boolean {
-  if (operation.kind === "element-pop") return true;
+export function isRepeatable(operation: {
+  readonly kind: string;
+  readonly sequence?: unknown;
+  readonly reentrant?: boolean;
+}): boolean {
   return (
     operation.sequence === undefined &&
     !(operation.kind === "lock-acquire-all" && operation.reentrant)

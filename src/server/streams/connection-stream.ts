@@ -25,6 +25,8 @@ export interface ConnectionStream {
   readonly current: StreamCommand;
   /** True if the command after {@link current} may have run on another node. */
   readonly isResending: boolean;
+  /** True if another node could continue the connection from its last reply. */
+  readonly isResumable: boolean;
   /** Receives each command instead of the server. */
   dispatch(args: readonly string[]): void;
   /** Corrects a reply to the current command that does not come from a group [S3]. */
@@ -37,7 +39,7 @@ export interface ConnectionStream {
   sessionTag(): string;
   /** Returns how long the current command has waited on other nodes. */
   waitedMs(): Millis;
-  /** Called instead of replying to the blocked command, when this node stops. */
+  /** Called instead of replying to the blocked command, when this node stops or its grant has ended undelivered. */
   waitStopped(): void;
   /** Returns false if the message must not be sent. */
   accepts(message: Message): boolean;

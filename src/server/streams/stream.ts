@@ -121,6 +121,17 @@ export class Stream implements ConnectionStream {
     return this.#progress.isResent(this.current.offset + 1);
   }
 
+  get isResumable(): boolean {
+    const connection = this.#connection;
+    const isOver = connection === null || (connection.lifecycle.isEnding && !this.#isDismissed);
+    return (
+      !isOver &&
+      this.#settings.isResumable &&
+      this.#progress.isResumable &&
+      this.#settings.messages?.isCursorExact !== false
+    );
+  }
+
   /** Starts the connection, which uses {@link socket}. Returns false if the frame's state or cursor is malformed. */
   start(connection: Connection, frame: OpenFrame): boolean {
     this.#connection = connection;
@@ -335,7 +346,7 @@ export class Stream implements ConnectionStream {
     return this.current.name === null ? 0 : this.#waits.spentMs(this.current.name);
   }
 
-  /** Libraries do not repeat a wait after an error. The agent resends a named one, and closes any other's connection. */
+  /** The agent resends a named wait, and closes any other's connection. */
   waitStopped(): void {
     this.#isWaitStopped = true;
     this.#dropWaitInTurn();
@@ -387,12 +398,7 @@ export class Stream implements ConnectionStream {
     if (this.#isClosed) return;
     const connection = this.#connection;
     const { messages } = this.#settings;
-    const isOver = connection === null || (connection.lifecycle.isEnding && !this.#isDismissed);
-    const isResumable =
-      !isOver &&
-      this.#settings.isResumable &&
-      this.#progress.isResumable &&
-      messages?.isCursorExact !== false;
+    const { isResumable } = this;
     const isListening =
       this.#settings.restoring !== null ||
       messages !== null ||
