@@ -15,6 +15,7 @@ import { agentFindings } from "../../commands/paxos/fleet.ts";
 import type { NodeCore } from "../../core/node-core.ts";
 import { hasLeader } from "../../group/group.ts";
 import type { AnonymousMemory } from "../anonymous-memory.ts";
+import { CatchUp } from "../catch-up.ts";
 import type { Connection } from "../connection.ts";
 import * as errors from "../error-replies.ts";
 import { LockPushes } from "../locks/lock-pushes.ts";
@@ -211,6 +212,7 @@ export class Links {
       stampMs: () => this.#core.stamps.nowMs(),
       requestTimeoutMs: this.#core.timings.requestTimeoutMs,
       featureLevel: () => this.#core.group(0).summary.level,
+      catchUp: (done) => new CatchUp(this.#core).wait([0], () => scheduler.defer(done)),
       run: (args, connection) => server.run(args, connection),
       identity: () => this.#identity.current,
       status: (request) => this.#status(request),

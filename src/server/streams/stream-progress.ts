@@ -4,7 +4,8 @@
  *
  *                              ┌── command without a receipt ──▶ awaiting-tie ─────── agent agrees to stay ─────┐
  *     restoring ──▶ open ──────┼── wait or login ──────────────▶ awaiting-delivery ── agent has the reply ──────┼─▶ open
- *         │                    └── resent redirect is rejected ▶ refusing ─────────── agent has the rejection ──┘
+ *         │                    ├── resent redirect is rejected ▶ refusing ─────────── agent has the rejection ──┤
+ *         │                    └── resent wait, low level ─────▶ awaiting-level ───── node has caught up ───────┘
  *         └──▶ login-refused
  *
  * A command is _resent_ if an earlier node may have run it, or may still run it:
@@ -46,8 +47,11 @@ export interface Situation {
 }
 
 export type Decision =
-  /** Ask again once the earlier commands are answered, or once the state has changed. For `tie`, ask the agent first. */
-  | { readonly action: "hold"; readonly until: "turn" | "tie" | "state" }
+  /**
+   * Ask again once the earlier commands are answered (`turn`), or once the state has changed. For `tie`, the caller must
+   * ask the agent, and for `level` it must catch up with the cluster.
+   */
+  | { readonly action: "hold"; readonly until: "turn" | "tie" | "level" | "state" }
   /** Reply with an error: the agent's login has failed, or another node may have run the command. */
   | { readonly action: "refuse"; readonly because: "login" | "resent" }
   | { readonly action: "close" }
@@ -71,6 +75,8 @@ type State =
   | { readonly kind: "open" }
   /** [S8] The command at `offset` is held until the agent has agreed to keep the stream on this link. */
   | { readonly kind: "awaiting-tie"; readonly offset: number }
+  /** A resent wait is held until this node, which may just have restarted, knows the feature level of the cluster. */
+  | { readonly kind: "awaiting-level" }
   /** [S10] The barrier: later commands are held until the agent has the reply at `offset`, and then count as new. */
   | { readonly kind: "awaiting-delivery"; readonly offset: number }
   /**
@@ -87,6 +93,7 @@ const OPEN: State = { kind: "open" };
 const HOLD = {
   turn: { action: "hold", until: "turn" },
   tie: { action: "hold", until: "tie" },
+  level: { action: "hold", until: "level" },
   state: { action: "hold", until: "state" },
 } as const;
 
@@ -133,6 +140,7 @@ export class StreamProgress {
 
   /** True once the connection depends on this node for good. `unnamedThrough` is then infinite. */
   #isPinned = false;
+  #hasCaughtUp = false;
   /** True if a transaction is open at `answered`. */
   #isInTransaction: boolean;
   /** True if the open transaction includes a redirect, which takes effect at its EXEC. */
@@ -242,6 +250,7 @@ export class StreamProgress {
       case "open":
         return this.#decideOpen(command, situation);
       case "awaiting-tie":
+      case "awaiting-level":
       case "awaiting-delivery":
         return HOLD.state;
       case "refusing":
@@ -280,6 +289,7 @@ export class StreamProgress {
   #decideWithoutReceipt({ offset, kind }: CommandFacts, { isInTurn }: Situation): Decision {
     // This node may lag behind one that has started the wait under its name.
     const mayBeNamed = isWait(kind) && this.isResent(offset) && offset > this.#unnamedThrough;
+    if (mayBeNamed && offset > this.#startedThrough && this.#mayAwaitLevel) return this.#askLevel();
     // The previous node undoes a wait or a session, even if its reply were delivered from here.
     if (mayBeNamed || offset <= this.#startedThrough)
       return kind === "tied" ? REFUSE.resent : CLOSE;
@@ -371,6 +381,13 @@ export class StreamProgress {
     this.#state = OPEN;
   }
 
+  /** The node has caught up with the cluster, or has failed to. The held command must be decided again. */
+  caughtUp(): void {
+    assert(this.#state.kind === "awaiting-level", "only a held wait needs the level");
+    this.#hasCaughtUp = true;
+    this.#state = OPEN;
+  }
+
   #run(offset: number, wanted: Run["as"], refusesUnnamed = false): Run {
     const as = wanted === "named" && !this.#mayHaveName(offset) ? "unnamed" : wanted;
     return { action: "run", as, refusesUnnamed };
@@ -387,6 +404,15 @@ export class StreamProgress {
   #askTie(offset: number): Decision {
     this.#state = { kind: "awaiting-tie", offset };
     return HOLD.tie;
+  }
+
+  get #mayAwaitLevel(): boolean {
+    return this.#state.kind === "open" && !this.#hasCaughtUp;
+  }
+
+  #askLevel(): Decision {
+    this.#state = { kind: "awaiting-level" };
+    return HOLD.level;
   }
 
   /** [S10] True if every node holds the later commands until the agent has this one's reply. */

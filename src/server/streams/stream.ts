@@ -45,6 +45,8 @@ const NOTHING = new Uint8Array(0);
 
 export interface StreamHost extends DeadlineHost, SettingsHost, WaitsHost {
   nowMs(): Millis;
+  /** Calls `done` later: once this node has applied what group 0 had committed, or has given up. */
+  catchUp(done: () => void): void;
   /** Runs a command as for any other connection. */
   run(args: readonly string[], connection: Connection): void;
 }
@@ -264,11 +266,17 @@ export class Stream implements ConnectionStream {
     const decideAgain = (): void => this.dispatch(args);
     if (until === "turn") return connection.inTurn(decideAgain);
     connection.holdBack(decideAgain);
-    if (until !== "tie") return;
-    this.ties.ask(offset, () => {
-      this.#progress.tied();
-      connection.release();
-    });
+    if (until === "tie") {
+      this.ties.ask(offset, () => {
+        this.#progress.tied();
+        connection.release();
+      });
+    } else if (until === "level") {
+      this.#host.catchUp(() => {
+        this.#progress.caughtUp();
+        connection.release();
+      });
+    }
   }
 
   #nameOf(
