@@ -100,9 +100,9 @@ export class Holding implements Releasable {
       granted,
     );
     this.#lease = lease;
-    const { line, sentMs } = granted;
+    const { session } = granted;
     const lost = lease.lose.bind(lease);
-    this.#keeper = line === null ? null : new SessionKeeper(acquisition, { line, sentMs, lost });
+    this.#keeper = session === null ? null : new SessionKeeper(acquisition, { ...session, lost });
     this.#watch = new HoldWatch(acquisition, {
       isExclusive: () => this.modes.mode === "exclusive",
       lost,

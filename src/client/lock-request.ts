@@ -26,8 +26,11 @@ import type { WaitLine } from "./wait-line.ts";
 export interface Granted extends LeaseSpan {
   /** In the order of the keys. */
   readonly tokens: readonly bigint[];
-  /** The dedicated connection whose session holds a bound lock, or null. */
-  readonly line: WaitLine | null;
+  /**
+   * For a bound lock, the dedicated connection whose session holds it, and when the request was sent on it. A renewal
+   * does not change that time, because it may have gone to another node.
+   */
+  readonly session: { readonly line: WaitLine; readonly sentMs: number } | null;
 }
 
 /** The longest wait of one attempt. A longer wait takes several attempts. */
@@ -174,7 +177,7 @@ export class LockRequest {
           if (isTemporary(thrown) && clock.nowMs() < this.#endMs) return null;
           throw thrown;
         });
-        if (granted !== null && bind) return { ...granted, line };
+        if (granted !== null && bind) return { ...granted, session: { line, sentMs: answer.sentMs } };
         if (granted !== null) {
           lines.give(line);
           return granted;
@@ -227,7 +230,7 @@ export class LockRequest {
     // An earlier attempt may have started the lease long ago.
     const usedMs = this.openAttempts > 1 ? Math.max(0, ttlMs - remainingMs) : 0;
     if (usedMs + this.#tools.clock.nowMs() - sentMs <= remainingMs / 3) {
-      return { tokens, remainingMs, sentMs, line: null };
+      return { tokens, remainingMs, sentMs, session: null };
     }
     const withinMs = Math.min(this.#tools.settings.requestTimeoutMs, ttlMs || remainingMs);
     const renew = async (leaseMs: number) =>
@@ -240,7 +243,7 @@ export class LockRequest {
       return renew(longestMs);
     });
     const span = await unlessAborted(renewed, this.#stop.signal);
-    return span === null ? null : { tokens, line: null, ...span };
+    return span === null ? null : { tokens, session: null, ...span };
   }
 
   #deny(): never {

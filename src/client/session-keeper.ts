@@ -20,7 +20,7 @@ import type { WaitLine } from "./wait-line.ts";
 
 interface Session {
   readonly line: WaitLine;
-  /** When the request that confirmed the grant was sent. */
+  /** When the granted request was sent on this line. */
   readonly sentMs: number;
   readonly lost: (reason: LossReason) => void;
 }
