@@ -62,6 +62,8 @@ const RATE_LIMIT = /^QUOTA .* come back in (\d+) ms$/;
 
 const UNSUPPORTED = /^ERR syntax error/;
 
+const SESSION_ENDING = /^TRYAGAIN the lock is bound to a disconnected session/;
+
 /** The errors of OpenSSL and Node.js for a rejected certificate or protocol. */
 const TLS_REJECTION =
   /[ :]certificate\b(?![.:-])|:wrong version number:|alert (protocol version|unknown ca)/;
@@ -88,6 +90,11 @@ export function classify(thrown: unknown): Failure {
 /** True if the server rejected an option, because it is too old or its upgrade is not confirmed yet. */
 export function isUnsupported(thrown: unknown): thrown is ServerError {
   return thrown instanceof ServerError && UNSUPPORTED.test(thrown.message);
+}
+
+/** True if a bound lock ends within the grace period unless its session is resumed. */
+export function isSessionEnding(thrown: unknown): boolean {
+  return thrown instanceof ServerError && SESSION_ENDING.test(thrown.message);
 }
 
 /** Converts a failure that must not be retried to the error that the caller receives. */

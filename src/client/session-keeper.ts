@@ -11,7 +11,7 @@ import type { Endpoint } from "../base/address.ts";
 import type { Acquisition } from "./acquisition.ts";
 import { Alarm, pause } from "./clock.ts";
 import type { LossReason } from "./errors.ts";
-import { classify } from "./failures.ts";
+import { classify, isSessionEnding, NoAnswer } from "./failures.ts";
 import { localDeadlineMs } from "./lease.ts";
 import type { RawReply } from "./link.ts";
 import { LinkedAbort, whenAborted } from "./signals.ts";
@@ -38,6 +38,8 @@ export class SessionKeeper {
   #endMs: number;
   /** When the session's node was last known to reach a majority. */
   #majorityMs: number;
+  /** When the last successful check was sent. At any node, it promises a grace period. */
+  #checkedMs: number;
   /** The node whose last majority check has failed or is still in flight. */
   #suspect: Endpoint | null = null;
   #checking: Endpoint | null = null;
@@ -47,7 +49,7 @@ export class SessionKeeper {
     this.#tools = acquisition.tools;
     this.#acquisition = acquisition;
     this.#session = session;
-    this.#majorityMs = session.sentMs;
+    this.#majorityMs = this.#checkedMs = session.sentMs;
     // Until the first confirmation, this is only a timeout: the program has not received the lock yet.
     this.#endMs = clock.nowMs() + settings.sessionGraceMs;
     this.#end = new Alarm(clock, () => this.#lose("session-over"));
@@ -123,9 +125,15 @@ export class SessionKeeper {
           // A rate limit error also proves that the connection is open.
           if (classify(thrown).retry !== "later") throw thrown;
         });
+      if (this.#majorityMs === -Infinity) throw new NoAnswer("the session is ending", false);
     }
     if (this.#isStopped()) return;
     line.resetTimeout();
+    this.#countFrom(sentMs);
+  }
+
+  #countFrom(sentMs: number): void {
+    const { settings } = this.#tools;
     const span = { sentMs, remainingMs: settings.sessionGraceMs };
     this.#endMs = localDeadlineMs(span, settings.driftRatio);
     this.#end.set(this.#endMs);
@@ -138,7 +146,7 @@ export class SessionKeeper {
   async #checkMajority(): Promise<void> {
     const { clock, requester } = this.#tools;
     const { line } = this.#session;
-    const { endpoint } = line;
+    const { endpoint, disconnected } = line;
     if (endpoint === null || endpoint === this.#checking) return;
     this.#checking = this.#suspect = endpoint;
     const sentMs = clock.nowMs();
@@ -148,20 +156,35 @@ export class SessionKeeper {
       if (endpoint === line.endpoint) this.#majorityMs = Math.max(this.#majorityMs, sentMs);
     } catch (thrown) {
       isSuspect = classify(thrown).retry !== "later";
+      // Each connection has its own signal, and a later one has already resumed the session.
+      if (isSessionEnding(thrown) && line.disconnected === disconnected) this.#rescue();
     }
     if (this.#checking === endpoint) this.#checking = null;
     if (this.#suspect === endpoint && !isSuspect) this.#suspect = null;
   }
 
+  /**
+   * Resumes a session that the cluster is ending. If one address leads to several nodes, the checks have succeeded at
+   * another node than the session's, so the replies to PING since the last of them promise nothing.
+   */
+  #rescue(): void {
+    if (this.#isStopped()) return;
+    this.#majorityMs = -Infinity;
+    this.#countFrom(this.#checkedMs);
+    this.#session.line.failOver("has lost its sessions");
+  }
+
   /** Checks that the keys are still held. A lock without a lease has no renewal that would reveal a missed break. */
   async #checkTokens(call: (args: readonly string[]) => Promise<RawReply>): Promise<void> {
     const acquisition = this.#acquisition;
+    const sentMs = this.#tools.clock.nowMs();
     const replies = await Promise.all(
       acquisition.keys.map(async (key) =>
         call(["LOCK.CHECK", key, String(acquisition.token(key))]),
       ),
     );
     if (replies.includes(0)) this.#lose("not-holder");
+    this.#checkedMs = Math.max(this.#checkedMs, sentMs);
   }
 
   #isStopped(): boolean {
