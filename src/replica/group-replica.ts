@@ -50,7 +50,7 @@ import { LoadMeter } from "./load-meter.ts";
 import type { RecoveredGroup, ReplicaHooks, ReplicaOptions } from "./options.ts";
 import { Pacer } from "./batching/pacer.ts";
 import type { InFlight } from "./proposals.ts";
-import { Proposals } from "./proposals.ts";
+import { mayBringSlots, Proposals } from "./proposals.ts";
 import { Proposer } from "./proposer.ts";
 import type { TurnBudgets } from "./turn-budgets.ts";
 
@@ -118,6 +118,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
   #isPaused = false;
   /** The entry of which the machine has applied only a part. */
   #unfinished: Decided | null = null;
+  #unfinishedBringsSlots = false;
 
   constructor({ id, paxos, machine }: RecoveredGroup, forwards: ForwardPort, host: GroupHost) {
     const { context } = host;
@@ -242,9 +243,9 @@ export class GroupReplica implements ReplicaPort, GroupState {
   }
 
   get sessionArrivals(): ReadonlyMap<NodeId, number> | null {
-    return this.proposals.bringsSlots || this.isApplying
-      ? null
-      : this.#machine.inspect.sessionArrivals;
+    // A leader's entries stay in `proposals` until their first slice.
+    const isArriving = this.#unfinished !== null && this.#unfinishedBringsSlots;
+    return isArriving || this.proposals.bringsSlots ? null : this.#machine.inspect.sessionArrivals;
   }
 
   get progress(): LogProgress {
@@ -436,6 +437,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
       this.#replies.begin(batch);
     } else if (!isVoid && index <= this.paxos.receivedVotes.committedIndex) this.early.begin(entry);
     const replies = this.#machine.apply(entry, index, batch?.reads, this.#host.budgets.entries);
+    this.#unfinishedBringsSlots = this.#machine.isMidEntry && entry.operations.some(mayBringSlots);
     this.#sliceApplied(decided, replies);
   }
 

@@ -381,7 +381,7 @@ function cancelNodeLosses(batch: Batch): void {
     if (kind === "lock-node-lost") batch.cancel(index);
 }
 
-function mayBringSlots(operation: Operation): boolean {
+export function mayBringSlots(operation: Operation): boolean {
   return operation.kind === "move-step" && ["enter", "return"].includes(operation.step.step);
 }
 

@@ -11,6 +11,7 @@ import type { Operation } from "../../src/machine/operation.ts";
 import { suite } from "../support/suite.ts";
 import type { TestNode } from "./cluster-world.ts";
 import { ClusterWorld } from "./cluster-world.ts";
+import { acquire, LockClient } from "./lock-world.ts";
 import type { Answer } from "./world.ts";
 import { get, setNx } from "./world.ts";
 
@@ -57,6 +58,31 @@ function answeredCount(answers: readonly Answer[]): number {
 }
 
 suite("replica/slices", (test) => {
+  test("[L9] a leader that is always inside an expensive entry still ends the sessions of a dead node", () => {
+    const { world, leader } = begin();
+    const node = world.follower(0);
+    world.answered(new LockClient(node).ask(acquire("0key", "first", { bind: true, ttlMs: 0 })));
+    const { budgets } = leader.core.replica;
+    const renew = budgets.renew.bind(budgets);
+    withhold(leader);
+    const pause = budgets.renew.bind(budgets);
+    for (let count = 0; count < 5; count += 1) leader.write(0, HEAVY);
+    node.kill();
+
+    // One slice runs in each round, and the work for another one arrives.
+    for (let round = 0; round < 40; round += 1) {
+      leader.write(0, HEAVY);
+      budgets.renew = () => {
+        budgets.renew = pause;
+        renew();
+      };
+      world.pass(250);
+      assert.ok(leader.group(0).isApplying);
+    }
+
+    assert.equal(leader.core.group(0).hosted?.queries.sessions(0), []);
+  });
+
   test("a partly applied entry is neither reported as applied nor checkpointed", () => {
     const { world, leader } = begin();
     const group = leader.group(0);
