@@ -5,7 +5,8 @@ import type { LossMessage } from "./messages.ts";
 
 /**
  * Shortens the lease of each hold to 1 ms, unless its token is above ARGV[1]. Returns the highest affected token, or nil.
- * A renewal cannot shorten a reentrant hold, so the script first releases the inner acquisitions.
+ * A renewal cannot shorten a reentrant hold, so the script first releases the inner acquisitions. It cannot shorten
+ * a hold whose session is disconnected either, which ends with the grace period.
  */
 const SHORTEN = `
 local function field(map, name)
@@ -18,7 +19,8 @@ for _, holder in ipairs(field(redis.call("LOCK.INFO", key) or {}, "holders") or 
     highest = math.max(highest or 0, token)
     if redis.call("TYPE", key).ok == "lock" then
       for _ = 2, field(holder, "holds") do redis.call("LOCK.RELEASE", key, owner) end
-      redis.call("LOCK.RENEW", key, owner, 1)
+      local reply = redis.pcall("LOCK.RENEW", key, owner, 1)
+      if reply and reply.err and not reply.err:find("^TRYAGAIN") then return reply end
     else
       redis.call("PEXPIRE", key, 1)
     end

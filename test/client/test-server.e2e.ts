@@ -80,6 +80,23 @@ suite(
       subscriber.disconnect();
     });
 
+    test("expire outlasts a shared hold whose session is disconnected", async () => {
+      await using server = await startPaxlock();
+      await using client = createClient({ addresses: [server.url] });
+      const [holder, observer] = [new Redis(server.url), new Redis(server.url)];
+      const [token] = (await holder.call("LOCK.ACQUIRE", "key", "me", 0, "SHARED", "BIND")) as [
+        string,
+      ];
+      holder.disconnect();
+      const check = async () => observer.call("LOCK.CHECK", "key", token).catch(String);
+      await until("the session is disconnected", async () => (await check()) !== 1);
+      observer.disconnect();
+
+      // After a stall, the grace period is already over.
+      assert.match(await failureOf(server.expire("key")), /^no error$|is not held/);
+      assert.is(await client.check("key", BigInt(token)), false);
+    });
+
     test("the options apply, and locks of Redis libraries and other databases can be lost", async () => {
       await using server = await startPaxlock({ password: "p@ss /ü", nxWaitMs: 20_000 });
       await using client = createClient({ addresses: [server.url], db: 2 });
