@@ -18,6 +18,7 @@ import {
 } from "../base/limits.ts";
 import type { Clock, Scheduler } from "../base/ports.ts";
 import type { ErrorReply } from "../base/reply.ts";
+import { StaleInput } from "../base/stale-input.ts";
 import { WarningThrottle } from "../base/warning-throttle.ts";
 import { defaultUser, findUser, needsLogin } from "../commands/access/acl-user.ts";
 import type { ListenerKind } from "../commands/session.ts";
@@ -46,7 +47,6 @@ import { failureWarning } from "./request-failure.ts";
 import { listenerOptions, secureListener, type ClientTls } from "../transport/tls.ts";
 import { ClientSession } from "./session.ts";
 import { SlowLog } from "./slow-log.ts";
-import { StaleInput } from "./stale-input.ts";
 import { Counters } from "./statistics.ts";
 import type { LinkServer } from "./streams/links.ts";
 import { isLinkRequest, Links } from "./streams/links.ts";

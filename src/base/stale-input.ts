@@ -2,13 +2,13 @@
  * Discards requests from clients that disconnected while this process was paused.
  *
  * During a pause, a client may time out, close its connection and continue on another node. Running its old
- * request afterwards could release a lock that the client has since acquired. After a pause, the node
+ * request afterwards could release a lock that the client has since acquired. After a pause, a node or an agent
  * therefore reads its sockets for three event loop iterations before it runs any command, and rejects the
- * input of connections that turn out to be closed (`Connection.hasLeft`).
+ * input of connections that turn out to be closed.
  */
-import type { Millis } from "../base/ids.ts";
-import { RATE_BURST_MS } from "../base/limits.ts";
-import type { Clock, Scheduler } from "../base/ports.ts";
+import type { Millis } from "./ids.ts";
+import { RATE_BURST_MS } from "./limits.ts";
+import type { Clock, Scheduler } from "./ports.ts";
 
 /** The number of event loop iterations after which an earlier disconnect has certainly been read. */
 const TURNS = 3;
