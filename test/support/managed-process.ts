@@ -18,6 +18,8 @@ export interface SpawnOptions {
   readonly args: readonly string[];
   readonly cwd?: string;
   readonly env?: NodeJS.ProcessEnv;
+  /** The file descriptors that the process inherits, from number 3 on. */
+  readonly descriptors?: readonly number[];
 }
 
 /** The timeout for a start, a stop or a line of output on a busy machine. */
@@ -76,15 +78,19 @@ export class ManagedProcess {
   #stdout = "";
   #stderr = "";
 
-  constructor({ command, args, cwd, env }: SpawnOptions) {
+  constructor({ command, args, cwd, env, descriptors = [] }: SpawnOptions) {
     this.#command = [command, ...args].join(" ");
-    const child = spawn(command, args, { cwd, env, stdio: ["ignore", "pipe", "pipe"] });
+    const child = spawn(command, args, {
+      cwd,
+      env,
+      stdio: ["ignore", "pipe", "pipe", ...descriptors],
+    });
     if (child.pid === undefined) throw new Error(`cannot start ${command}`);
     this.#child = child;
     this.pid = child.pid;
     running.add(child);
-    child.stdout.setEncoding("utf8").on("data", (text: string) => (this.#stdout += text));
-    child.stderr.setEncoding("utf8").on("data", (text: string) => (this.#stderr += text));
+    child.stdout?.setEncoding("utf8").on("data", (text: string) => (this.#stdout += text));
+    child.stderr?.setEncoding("utf8").on("data", (text: string) => (this.#stderr += text));
     this.exited = new Promise((resolve) => {
       child.once("close", (code, signal) => {
         running.delete(child);

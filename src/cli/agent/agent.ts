@@ -17,11 +17,11 @@ import { VERSION } from "../../config/version.ts";
 import { createLog, streamSink, type Logger } from "../../node/log.ts";
 import { NodeClient, NodeUnreachable } from "../connection/node-client.ts";
 import { tlsFailure } from "../connection/tls-failure.ts";
-import { complain, EXIT, UsageError } from "../output/complain.ts";
+import { complain, EXIT, UsageError, warn } from "../output/complain.ts";
 import { AGENT_COMMAND, AGENT_READY_WAIT_MS, AGENT_STOP_MS } from "../own-commands.ts";
-import { ownDuration, splitOptions } from "../own-options.ts";
+import { ownDuration, splitOptions, type SplitOptions } from "../own-options.ts";
 import { AgentLog } from "./agent-log.ts";
-import { serveSocket } from "./application-socket.ts";
+import { ApplicationSockets } from "./application-socket.ts";
 import { entranceOf, refuseRemote, type Entrance } from "./entrance.ts";
 import { checkInstall } from "./install-check.ts";
 import { Listeners } from "./listeners.ts";
@@ -29,6 +29,11 @@ import type { Monitor } from "./monitor.ts";
 import { NodesFile } from "./nodes-file.ts";
 import { awaitAgent } from "./readiness.ts";
 import { Settings } from "./settings.ts";
+import { prepareOrRefuse } from "./start-retry.ts";
+import { startWatchdog } from "./watchdog.ts";
+
+const DROPPED =
+  "its client left while the agent was paused or not running, so its requests were dropped";
 
 const LOGIN_CHECK_MS: Millis = 5_000;
 
@@ -44,40 +49,61 @@ export async function agent(argv: readonly string[]): Promise<void> {
     return awaitAgent(options, waitMs);
   }
   if (own.has("wait")) throw new UsageError("--wait needs --ready");
-  const settings = new Settings(options);
-  const { logFormat: format, logLevel: level, warnings } = settings.configuration;
-  const entrance = entranceOf(options, settings.configuration);
-  refuseRemote(entrance);
   const target = own.get("check-install");
   if (target !== undefined) {
-    const addresses = await checkInstall(settings.configuration.configFile, target);
+    const { configuration } = new Settings(options);
+    refuseRemote(entranceOf(options, configuration));
+    const addresses = await checkInstall(configuration.configFile, target);
     process.stdout.write(`${addresses.join("\n")}\n`);
     return;
   }
-  const terminal = process.stdout.isTTY;
-  const log = createLog({ format, level, terminal, sink: streamSink(process.stdout) });
-  for (const warning of warnings) log.warn(warning);
-  const metricsAddress = own.get("metrics-address") ?? settings.configuration.client.metricsAddress;
+  startWatchdog((text) => warn(`warning: ${text}`));
+  const listeners = new Listeners();
+  const { entrance, ...parts } = await prepareOrRefuse(
+    listeners,
+    async () => prepare(options),
+    warn,
+  );
+  await new AgentProcess(parts, listeners).start(entrance);
+}
+
+interface Parts {
+  readonly settings: Settings;
+  readonly log: Logger;
+  readonly monitor: Monitor | null;
+}
+
+/** Does everything that an operator's mistake can make fail, except listening. After a failure, it can be repeated. */
+async function prepare(options: SplitOptions): Promise<Parts & { readonly entrance: Entrance }> {
+  const settings = new Settings(options);
+  const { logFormat: format, logLevel: level, warnings, client } = settings.configuration;
+  const entrance = entranceOf(options, settings.configuration);
+  refuseRemote(entrance);
+  const metricsAddress = options.own.get("metrics-address") ?? client.metricsAddress;
   let monitor: Monitor | null = null;
   if (metricsAddress !== undefined) {
     monitor = new (await import("./monitor.ts")).Monitor();
     await monitor.listen(metricsAddress);
   }
-  await new AgentProcess(settings, log, monitor).start(entrance);
+  const terminal = process.stdout.isTTY;
+  const log = createLog({ format, level, terminal, sink: streamSink(process.stdout) });
+  for (const warning of warnings) log.warn(warning);
+  return { settings, log, monitor, entrance };
 }
 
 class AgentProcess {
   readonly #settings: Settings;
   readonly #log: Logger;
   readonly #monitor: Monitor | null;
-  readonly #listeners = new Listeners();
+  readonly #listeners: Listeners;
   #agent: Agent | null = null;
   /** The node in use, and whether a node has judged the present login. */
   #node: string | null = null;
   #isLoginChecked = false;
   #isStopping = false;
 
-  constructor(settings: Settings, log: Logger, monitor: Monitor | null) {
+  constructor({ settings, log, monitor }: Parts, listeners: Listeners) {
+    this.#listeners = listeners;
     this.#monitor = monitor;
     this.#settings = settings;
     this.#log = log;
@@ -85,20 +111,21 @@ class AgentProcess {
 
   async start(entrance: Entrance): Promise<void> {
     const log = this.#log;
+    let sockets: ApplicationSockets | null = null;
     const accept = (socket: Socket): void => {
-      if (this.#agent === null) socket.destroy();
-      else serveSocket(this.#agent, socket);
+      if (sockets === null) socket.destroy();
+      else sockets.serve(socket);
     };
+    this.#listeners.onError = ({ message }) => log.error(`cannot accept a connection: ${message}`);
     // Sockets from systemd may have waiting connections, so await nothing else until the agent exists.
-    await this.#listeners.open(entrance, accept, ({ message }) =>
-      log.error(`cannot accept a connection: ${message}`),
-    );
+    await this.#listeners.open(entrance, accept);
     const events = new AgentLog(log, this.#settings.nodesPath);
     const { addresses: nodes, followsNodes, identity } = this.#settings.access;
     const file = new NodesFile(this.#settings.nodesPath, (text) => log.warn(text));
     const ports: AgentPorts = {
       ...SYSTEM_PORTS,
       identity: { host: hostname(), version: VERSION },
+      saysGoodbye: true,
       dial: (address, receiver) => this.#dial(address, receiver, nodes.includes(address)),
       login: () => this.#settings.access.login,
       report: (event) => {
@@ -115,6 +142,9 @@ class AgentProcess {
       identity,
       known: file.read(),
     });
+    sockets = new ApplicationSockets(this.#agent, () =>
+      events.report({ kind: "connection-closed", reason: DROPPED }),
+    );
     if (this.#monitor !== null) this.#monitor.agent = this.#agent;
     this.#settings.watch((problem) => {
       if (problem !== null) return log.error(`keeping the earlier settings: ${problem}`);

@@ -16,43 +16,37 @@ const MISSING_ADDRESS: readonly unknown[] = ["EADDRNOTAVAIL", "EAFNOSUPPORT"];
 const FIRST_INHERITED_DESCRIPTOR = 3;
 
 export class Listeners {
+  onError: (error: Error) => void = () => undefined;
   readonly #servers: Server[] = [];
+  #accept: (socket: Socket) => void = (socket) => socket.destroy();
+
+  /** Passes the connections of systemd's sockets to `accept`, until the next call. Rejects like {@link open}. */
+  async inherit(accept: (socket: Socket) => void, allowsRemote = true): Promise<void> {
+    this.#accept = accept;
+    try {
+      if (this.#servers.length === 0)
+        for (const fd of inheritedDescriptors()) await this.#listen({ fd });
+      for (const bound of this.#servers.map((server) => server.address() ?? ""))
+        if (typeof bound !== "string")
+          refuseRemote({ hosts: [bound.address], port: bound.port, allowsRemote });
+    } catch (thrown) {
+      this.close();
+      throw new CommandFailed(`cannot use a socket from systemd: ${errorMessage(thrown as Error)}`);
+    }
+  }
 
   /**
    * Uses the sockets that systemd has passed, if any, instead of the entrance's. Those stay open between two agents, and
    * may already have connections. Rejects with `CommandFailed`, and then leaves no socket open.
    */
-  async open(
-    entrance: Entrance,
-    accept: (socket: Socket) => void,
-    onError: (error: Error) => void,
-  ): Promise<void> {
-    const listen = async (options: ListenOptions | { fd: number }): Promise<Server> => {
-      const server = createServer({ allowHalfOpen: true, noDelay: true, keepAlive: true }, accept);
-      await once(server.listen(options, BACKLOG), "listening");
-      this.#servers.push(server.on("error", onError));
-      return server;
-    };
-    const inherited = inheritedDescriptors();
-    for (const fd of inherited) {
-      try {
-        const bound = (await listen({ fd })).address() ?? "";
-        if (typeof bound === "string") continue;
-        const { allowsRemote = false } = entrance;
-        refuseRemote({ hosts: [bound.address], port: bound.port, allowsRemote });
-      } catch (thrown) {
-        this.close();
-        throw new CommandFailed(
-          `cannot use a socket from systemd: ${errorMessage(thrown as Error)}`,
-        );
-      }
-    }
-    if (inherited.length > 0) return;
+  async open(entrance: Entrance, accept: (socket: Socket) => void): Promise<void> {
+    if (hasInheritedSockets()) return this.inherit(accept, entrance.allowsRemote === true);
+    this.#accept = accept;
     if ("path" in entrance) {
       const { path } = entrance;
       try {
         if (await isStaleSocket(path)) unlinkSync(path);
-        await listen({ path });
+        await this.#listen({ path });
       } catch (thrown) {
         throw failure(path, "--unixsocket", thrown);
       }
@@ -62,7 +56,7 @@ export class Listeners {
     for (const [index, name] of entrance.hosts.entries()) {
       const host = name.replace(/^-/, "");
       try {
-        const server = await listen(host === "*" ? { port } : { host, port });
+        const server = await this.#listen(host === "*" ? { port } : { host, port });
         const bound = server.address();
         if (typeof bound === "object") port = bound?.port ?? port;
       } catch (thrown) {
@@ -98,6 +92,19 @@ export class Listeners {
   close(): void {
     for (const server of this.#servers.splice(0)) server.close();
   }
+
+  async #listen(options: ListenOptions | { fd: number }): Promise<Server> {
+    const server = createServer({ allowHalfOpen: true, noDelay: true, keepAlive: true }, (socket) =>
+      this.#accept(socket),
+    );
+    await once(server.listen(options, BACKLOG), "listening");
+    this.#servers.push(server.on("error", (error) => this.onError(error)));
+    return server;
+  }
+}
+
+export function hasInheritedSockets(): boolean {
+  return inheritedDescriptors().length > 0;
 }
 
 function inheritedDescriptors(): number[] {

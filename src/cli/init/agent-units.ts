@@ -60,6 +60,9 @@ StateDirectory=${unit}
 StateDirectoryMode=0700
 Restart=on-failure
 RestartSec=1
+# The agent arms the watchdog itself, and is restarted if it is frozen for 10 seconds.
+NotifyAccess=all
+WatchdogSignal=SIGKILL
 TimeoutStopSec=30
 LimitNOFILE=20000
 
@@ -100,7 +103,7 @@ systemctl start $unit.socket ||
   fail "the agent cannot get its port, so the application must not run; see: journalctl -u $unit.socket"
 systemctl start $unit.service
 
-${awaitService("$unit.service", `paxlock agent --config $target/${AGENT_CONF} --ready --wait 1s`, "another cluster")}
+${awaitService("$unit.service", `paxlock agent --config $target/${AGENT_CONF} --ready --wait 1s`, ["another cluster", "cannot start"])}
 echo "Installed the agent of ${name}. Delete $PWD, which contains a password."
 `;
 }

@@ -59,11 +59,11 @@ install -m 600 ${configuration} $target/.as-installed`;
 /**
  * The lines of an install script that fail if a started service keeps exiting. They wait until the command `probe`
  * succeeds. A service that only stays silent causes a warning, because it may be waiting for other machines.
- * A last problem that contains the text `fatal` is a failure.
+ * A last problem that contains one of the `fatal` texts is a failure.
  */
-export function awaitService(unit: string, probe: string, fatal?: string): string {
-  const check =
-    fatal === undefined ? "" : `case $problem in *"${fatal}"*) fail "$problem" ;; esac; `;
+export function awaitService(unit: string, probe: string, fatal: readonly string[] = []): string {
+  const patterns = fatal.map((text) => `*"${text}"*`).join(" | ");
+  const check = patterns === "" ? "" : `case $problem in ${patterns}) fail "$problem" ;; esac; `;
   return `restarts() { systemctl show --property=NRestarts --value ${unit}; }
 before=$(restarts)
 attempts=0
