@@ -3,6 +3,7 @@ import type { ValueOf } from "./record.ts";
 import {
   integer,
   list,
+  marker,
   millis,
   nullable,
   optional,
@@ -37,6 +38,10 @@ const AGENT = record({
   spareAddresses: integer,
   problem: text,
   problemAgeMs: millis,
+  /** Set for some minutes after the agent has ended or fallen silent without a goodbye. */
+  hasVanished: marker,
+  /** The position of the agent's own password among those of its user, from 0. Absent if it is unknown. */
+  passwordIndex: optional(integer),
 });
 
 export const AGENTS = list(AGENT);
@@ -53,4 +58,6 @@ export const AGENT_SUMMARY = record({
   /** Each finding is absent if no agent has that fault. */
   failedLogin: optional(FINDING),
   oneNode: optional(FINDING),
+  /** The agents that this node lists as vanished. Another node may know that they still run. */
+  vanished: optional(integer),
 });

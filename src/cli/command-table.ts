@@ -154,11 +154,11 @@ export const COMMANDS: readonly Command[] = [
     page: {
       command: PASSWORD_COMMAND,
       does: "changes a password that paxlock init or paxlock app has generated.",
-      usage: "paxlock password USER [--drop-old] [--dir directory]",
+      usage: "paxlock password USER [--drop-old [--force]] [--dir directory]",
       paragraphs: [
-        "USER is default for the administrator, prometheus, or an application's name. The command adds a new password to the user, and writes it to the generated directories. Install those again, and then repeat the command with --drop-old. Until then, both passwords work.",
+        "USER is default for the administrator, prometheus, or an application's name. The command adds a new password to the user, and writes it to the generated directories. Install those again, and then repeat the command with --drop-old. Until then, both passwords work. --drop-old fails while a connected agent still has an old password.",
         WHERE,
-        "Exit codes: 0 success; 1 the user or its directory does not exist, their passwords differ, or the server returned an error; 2 invalid option; 69 no node replied or had a majority; 130 interrupted.",
+        "Exit codes: 0 success; 1 the user or its directory does not exist, their passwords differ, an agent has an old password, or the server returned an error; 2 invalid option; 69 no node replied or had a majority; 130 interrupted.",
       ],
     },
   },

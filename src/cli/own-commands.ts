@@ -898,6 +898,10 @@ export const PASSWORD_COMMAND = {
       name: "drop-old",
       meaning: "Removes all passwords of the user but the one in its directory.",
     },
+    {
+      name: "force",
+      meaning: "With --drop-old: continues although a connected agent still has an old password.",
+    },
     ...NODE_OPTIONS,
   ],
 } as const satisfies OwnCommand;

@@ -3,7 +3,7 @@ import { HISTORY_WARNINGS } from "../base/history-query.ts";
 import { HISTORY_KINDS } from "../base/history-sink.ts";
 import { CERTIFICATE_OPTIONS, CERTIFICATE_STATES } from "../base/tls-settings.ts";
 import { LOGIN_STATES } from "../admin/agents.ts";
-import { AGENT_FAULTS } from "../commands/paxos/fleet.ts";
+import { FLEET_FAULTS } from "../commands/paxos/fleet.ts";
 import { RESTORE_STATES } from "../admin/status.ts";
 import { PLACE_PHASES, TICKET_STATES } from "../machine/locks/lock-records.ts";
 
@@ -281,7 +281,7 @@ const agent = object("Agent", {
   spareAddresses: { ...number, description: "Addresses that it knows but does not need now" },
   problem: { ...text, description: "Its latest problem, which may have ended" },
   problemAgeMs: number,
-  faults: list({ ...text, enum: AGENT_FAULTS }),
+  faults: list({ ...text, enum: FLEET_FAULTS }),
 });
 
 export const agents = ofCommand({

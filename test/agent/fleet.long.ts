@@ -2,7 +2,13 @@
 import * as assert from "uvu/assert";
 import { AGENTS } from "../../src/admin/agents.ts";
 import { viewCluster, type ClusterView } from "../../src/commands/paxos/cluster-view.ts";
-import { fleetOf, strandingWarnings, type Fleet } from "../../src/commands/paxos/fleet.ts";
+import {
+  fleetOf,
+  passwordUse,
+  strandingWarnings,
+  vanishedWarnings,
+  type Fleet,
+} from "../../src/commands/paxos/fleet.ts";
 import { isErrorReply } from "../../src/resp/reply-parser.ts";
 import type { AppConnection, Result } from "../sim/agents/connection.ts";
 import { suite } from "../support/suite.ts";
@@ -45,6 +51,41 @@ const codeOf = (result: Result): unknown =>
   result !== undefined && isErrorReply(result) ? result.text.split(" ")[0] : result;
 
 suite("agent/fleet", (test) => {
+  test("a frozen agent is listed as vanished for some minutes, and a stopped or reconnected one is not", () => {
+    const scene = new Scene();
+    const [frozen, stopped] = ["frozen", "stopped"].map((name) =>
+      scene.startAgent(name, NODES, BILLING),
+    );
+    scene.startAgent("stranger", NODES, { user: "billing", password: "wrong" }).freeze(400_000);
+    scene.pass(2_000);
+    for (const node of NODES) {
+      scene.inject("reset-links", node, 0);
+      scene.pass(3_000);
+    }
+    stopped?.stop();
+    frozen?.freeze(400_000);
+    const vanished = (): string[] => vanishedWarnings(scene.fleet());
+    assert.equal(vanished(), []);
+    // The node closes a silent link after a minute.
+    for (const ms of [15_000, 60_000]) {
+      scene.pass(ms);
+      assert.match(vanished().join(), /^1 agent vanished in the last minutes: billing on frozen /);
+    }
+    scene.pass(220_000);
+    assert.equal(vanished(), []);
+  });
+
+  test("the agents that still have an old password are named", () => {
+    const scene = new Scene();
+    const agents = ["web-1", "web-2"].map((name) => scene.startAgent(name, NODES, BILLING));
+    scene.call(scene.admin, "ACL SETUSER billing >new");
+    const obstacles = agents.map((agent) => {
+      agent.login = { ...BILLING, password: "new" };
+      return passwordUse(scene.fleet(), "billing", 1).obstacle?.replace(/ \(.*/, "");
+    });
+    assert.equal(obstacles, ["1 agent would lose the login: billing on web-2", undefined]);
+  });
+
   test("one node lists an agent, also after a move, until the agent stops", () => {
     const scene = new Scene();
     const agent = scene.startAgent("web-1", NODES, BILLING);

@@ -33,6 +33,7 @@ export interface SimAgent {
   readonly messages: string[];
   connect(): AppConnection;
   stop(): void;
+  freeze(ms: number): void;
 }
 
 export interface FleetOptions {
@@ -147,10 +148,12 @@ export class SimFleet {
       ...{ login, node: 0, writes: 0, messages: [] },
       connect: () => new AppConnection({ name, message, closed: ignore }, core, process, random),
       stop: () => core.destroy(),
+      freeze: (ms) => process.pause(ms * 1000),
     };
     const core: Agent = new Agent(nodes.map(String), {
       ...{ clock, scheduler: process.scheduler(clock), login: () => agent.login },
       identity: { host: name, version: "1.2.3" },
+      saysGoodbye: true,
       random: () => random.next() / 2 ** 32,
       randomBytes: (count) => String(random.next()).padEnd(count, ".").slice(0, count),
       report: (event) => {

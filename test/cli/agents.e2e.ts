@@ -37,7 +37,8 @@ suite("cli/agents", (test) => {
           nodes: [cluster.clientPort(3)],
           args: ["--config", config],
         },
-        async ({ port }) => {
+        async (agent) => {
+          const { port } = agent;
           await readiness("200 ready");
           assert.match(await get("/"), /^404 /);
           await until(
@@ -70,6 +71,21 @@ suite("cli/agents", (test) => {
           const { code, stderr } = await at(3, "status", "--before-stop");
           assert.is(code, 0);
           assert.match(stderr, stranded);
+
+          await until(
+            "the agent has reported its new password",
+            async () => (await cluster.status(3))?.agents?.failedLogin === undefined,
+          );
+          await agent.end("SIGKILL");
+          await until(
+            "the agent has vanished",
+            async () => (await cluster.status(3))?.agents?.vanished === 1,
+          );
+          assert.match((await at(1, "agents")).stdout, /vanished .*it has crashed/);
+          assert.match(
+            (await at(1, "status")).stdout,
+            `1 agent vanished in the last minutes: ${USER} on `,
+          );
         },
       );
     }));

@@ -81,6 +81,12 @@ async function shareWithOthers(site: Site): Promise<void> {
 
 async function changePasswords(site: Site): Promise<void> {
   await site.run("cp app-billing/password old-billing; cp admin/password old-default");
+  await site.run("paxlock password billing");
+  await fails(
+    site,
+    "paxlock password billing --drop-old",
+    /1 agent would lose the login: billing on /,
+  );
   await site.run(block("paxlock password"));
   await site.run(`paxlock password default\n${installAgain("--renew")}`);
   await site.run("paxlock call PING --requirepass-file old-default");

@@ -13,6 +13,7 @@ const OLD_COMMIT = "0f4655db4400d5f03fb35825f6aadca086555e31";
 
 const ADMIN = "--config admin/paxlock.conf";
 const AGENT = "paxlock-agent-billing";
+const READY = `paxlock agent --config /etc/${AGENT}/agent.conf --ready --wait 30s`;
 
 /** Prints the number of refused connections during the restarts, and then uses a client from before them. */
 const RESTARTS = `python3 - <<'END'
@@ -86,6 +87,29 @@ async function rebootAndRestart(host: SystemdHost): Promise<void> {
   await assertLockIsHeld(host);
 }
 
+async function breakAndRepairFiles(host: SystemdHost): Promise<void> {
+  const ca = `/etc/${AGENT}/ca.pem`;
+  await host.run(`mv ${ca} /root/ca.pem; systemctl restart ${AGENT}`);
+  const pid = await host.run(`systemctl show -p MainPID ${AGENT}`);
+  assert.match(await host.run("redis-cli GET job 2>&1"), /the agent cannot start: .*ca\.pem/);
+  await host.run(`mv /root/ca.pem ${ca}; ${READY}`);
+  await assertLockIsHeld(host);
+  assert.is(await host.run(`systemctl show -p MainPID ${AGENT}`), pid);
+}
+
+async function freezeAgent(host: SystemdHost): Promise<void> {
+  const pid = `$(systemctl show -p MainPID --value ${AGENT})`;
+  const frozen = await host.run(`echo ${pid}`);
+  // A working agent outlasts the watchdog's timeout.
+  assert.is(await host.run(`sleep 15; echo ${pid}`), frozen);
+  await host.run(`kill -STOP ${frozen}
+for second in $(seq 100); do [ ${pid} = ${frozen} ] || break; sleep 1; done
+${READY}`);
+  assert.match(await host.run(`journalctl -u ${AGENT} -o cat`), "Watchdog timeout");
+  await assertLockIsHeld(host);
+  assert.match(await host.run(`paxlock status ${ADMIN}`), "1 agent vanished");
+}
+
 async function addSecondApplication(host: SystemdHost): Promise<void> {
   assert.match(await host.run(`paxlock app create shop ${ADMIN}`), '"port 6300"');
   await fails(
@@ -130,7 +154,7 @@ async function cleanUp(host: SystemdHost): Promise<void> {
 suite(
   "deployment/systemd",
   (test) => {
-    test("an agent keeps its port through an upgrade, a reboot with Redis enabled, and restarts", async () => {
+    test("an agent keeps its port through an upgrade, a reboot with Redis enabled, restarts, broken files and a freeze", async () => {
       const mounts = {
         "/opt/new": fileURLToPath(new URL("../../", import.meta.url)),
         "/opt/old": fileURLToPath(await releasedBuild(OLD_COMMIT)),
@@ -139,6 +163,8 @@ suite(
         await installNode(host);
         await upgradeOldAgent(host);
         await rebootAndRestart(host);
+        await breakAndRepairFiles(host);
+        await freezeAgent(host);
         await addSecondApplication(host);
         await leavePortToRedis(host);
         await cleanUp(host);

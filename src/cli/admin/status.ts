@@ -9,6 +9,7 @@ import { classify } from "../../admin/errors.ts";
 import { formatEndpoint } from "../../base/address.ts";
 import type { ClusterView } from "../../commands/paxos/cluster-view.ts";
 import { viewCluster } from "../../commands/paxos/cluster-view.ts";
+import { vanishedWarnings } from "../../commands/paxos/fleet.ts";
 import { historyProblems, historyWarnings } from "../../commands/paxos/history-health.ts";
 import type { GroupStatus, NodeStatus } from "../../admin/status.ts";
 import { stopObstacle } from "../../commands/paxos/stop-check.ts";
@@ -20,7 +21,13 @@ import {
   rejection,
   type NodeAddress,
 } from "../connection/node-client.ts";
-import { askPeers, askStatus, askStranded, uncheckedAgents } from "../connection/node-status.ts";
+import {
+  askFleet,
+  askPeers,
+  askStatus,
+  askStranded,
+  uncheckedAgents,
+} from "../connection/node-status.ts";
 import {
   PENDING,
   repeat,
@@ -228,7 +235,11 @@ async function askCluster(
   const layout = hasMap ? await askLayout(client) : null;
   const hints = layout === null ? [] : await askUserHints(client);
   const problems = [...view.problems, ...abandonProblems(layout)];
-  return { view: { ...view, problems, ...(hints.length > 0 && { hints }) }, layout };
+  const hasVanished = view.nodes.some(({ agents }) => agents?.vanished !== undefined);
+  const nodes = view.nodes.map(({ node }) => node);
+  const vanished = hasVanished ? vanishedWarnings(await askFleet(client, nodes)) : [];
+  const warnings = [...view.warnings, ...vanished];
+  return { view: { ...view, problems, warnings, ...(hints.length > 0 && { hints }) }, layout };
 }
 
 async function askView(client: NodeClient): Promise<ClusterView> {

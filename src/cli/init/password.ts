@@ -1,6 +1,6 @@
 /** `paxlock password`: changes a generated password in two steps, between which the old and the new one both work. */
 import { addressOf } from "../connection/target.ts";
-import { CommandFailed } from "../output/complain.ts";
+import { CommandFailed, UsageError, warn } from "../output/complain.ts";
 import { PASSWORD_COMMAND } from "../own-commands.ts";
 import { splitOptions } from "../own-options.ts";
 import {
@@ -12,6 +12,7 @@ import {
 } from "./client-files.ts";
 import { ADMIN, nodeDirectory, readCluster } from "./cluster.ts";
 import { Directory } from "./directory.ts";
+import { checkAgents } from "./old-passwords.ts";
 import { acceptsPassword, readPassword, withRequests } from "./users.ts";
 
 export async function password(argv: readonly string[]): Promise<void> {
@@ -28,6 +29,8 @@ export async function password(argv: readonly string[]): Promise<void> {
   }
   const current = readPassword(directory, own);
   const dropsOld = options.own.has("drop-old");
+  const isForced = options.own.has("force");
+  if (isForced && !dropsOld) throw new UsageError("--force needs --drop-old");
   const stale = nodes.find((name) => readPassword(directory, name) !== current);
   if (dropsOld && stale !== undefined) {
     throw new CommandFailed(
@@ -36,6 +39,7 @@ export async function password(argv: readonly string[]): Promise<void> {
   }
   const next = dropsOld ? current : newPassword();
 
+  let warnings: readonly string[] = [];
   await withRequests(addressOf(options), async (request) => {
     const accepts = await acceptsPassword(request, user, current);
     if (accepts === null) throw new CommandFailed(`the cluster has no user ${user}`);
@@ -44,9 +48,11 @@ export async function password(argv: readonly string[]): Promise<void> {
         `the user ${user} does not have the password in ${directory.path(own)}. If this is the right cluster, run: paxlock call ACL SETUSER ${user} '${passwordRule(current)}'`,
       );
     }
+    if (dropsOld && !isForced) warnings = await checkAgents(request, user, current);
     await request("ACL", "SETUSER", user, ...(dropsOld ? ["resetpass"] : []), passwordRule(next));
   });
 
+  for (const text of warnings) warn(`warning: ${text}`);
   if (dropsOld) {
     process.stdout.write(`The user ${user} now has only its newest password.\n`);
     return;

@@ -29,10 +29,15 @@ export async function acceptsPassword(
   user: string,
   password: string,
 ): Promise<boolean | null> {
+  return (await passwordRules(request, user))?.includes(passwordRule(password)) ?? null;
+}
+
+/** Returns the user's passwords as `#hash` rules, or null if there is no such user. */
+export async function passwordRules(request: Request, user: string): Promise<string[] | null> {
   const reply = await request("ACL", "GETUSER", user);
   if (!Array.isArray(reply)) return null;
   const hashes: unknown = reply[reply.indexOf("passwords") + 1];
-  return Array.isArray(hashes) && hashes.includes(passwordRule(password).slice(1));
+  return Array.isArray(hashes) ? hashes.map((hash) => `#${String(hash)}`) : [];
 }
 
 export function readPassword(directory: Directory, name: string): string {

@@ -12,16 +12,21 @@ export const LIST_AGENTS = "paxos.list-agents";
 /** The most agents that a warning names: in the status, and before maintenance. */
 const NAMED_MAX = { status: 3, maintenance: 20 };
 
+/** The faults that one node can find by itself. */
 export const AGENT_FAULTS = ["failedLogin", "oneNode"] as const;
 export type AgentFault = (typeof AGENT_FAULTS)[number];
 
-export const FAULT_LABELS: Readonly<Record<AgentFault, string>> = {
+export const FLEET_FAULTS = [...AGENT_FAULTS, "vanished"] as const;
+export type FleetFault = (typeof FLEET_FAULTS)[number];
+
+export const FAULT_LABELS: Readonly<Record<FleetFault, string>> = {
   failedLogin: "cannot log in",
   oneNode: "can use only one node",
+  vanished: "vanished",
 };
 
 export interface FleetAgent extends ListedAgent {
-  readonly faults: readonly AgentFault[];
+  readonly faults: readonly FleetFault[];
 }
 
 export interface Fleet {
@@ -39,8 +44,10 @@ export function fleetOf(replies: ReadonlyMap<NodeId, unknown>): Fleet {
     const listed = AGENTS.decode(reply);
     if (listed === undefined) unlistedNodes.push(node);
     for (const agent of listed ?? []) {
-      if (byId.get(agent.id)?.login === "ok") continue;
-      const faults = AGENT_FAULTS.filter((fault) => hasFault(agent, fault, replies.size));
+      const known = byId.get(agent.id);
+      const isSuperseded = agent.hasVanished === true ? known !== undefined : isWorking(known);
+      if (isSuperseded) continue;
+      const faults = FLEET_FAULTS.filter((fault) => hasFault(agent, fault, replies.size));
       byId.set(agent.id, { ...agent, faults });
     }
   }
@@ -52,11 +59,16 @@ export function fleetOf(replies: ReadonlyMap<NodeId, unknown>): Fleet {
   return { agents, unlistedNodes };
 }
 
+function isWorking(agent: ListedAgent | undefined): boolean {
+  return agent?.login === "ok" && agent.hasVanished !== true;
+}
+
 function hasFault(
-  { login, usableNodes }: ListedAgent,
-  fault: AgentFault,
+  { login, usableNodes, hasVanished }: ListedAgent,
+  fault: FleetFault,
   members: number,
 ): boolean {
+  if (fault === "vanished") return hasVanished === true;
   return fault === "failedLogin" ? login === "failed" : members > 1 && usableNodes?.length === 1;
 }
 
@@ -64,13 +76,49 @@ function hasFault(
 export function agentFindings(
   agents: readonly ListedAgent[],
   members: number,
-): Pick<AgentSummary, AgentFault> {
+): Pick<AgentSummary, FleetFault> {
   const findings: { [Fault in AgentFault]?: AgentFinding } = {};
   for (const fault of AGENT_FAULTS) {
     const faulty = agents.filter((agent) => hasFault(agent, fault, members));
     if (faulty.length > 0) findings[fault] = findingOf(faulty, NAMED_MAX.status);
   }
-  return findings;
+  const vanished = agents.filter(({ hasVanished }) => hasVanished).length;
+  return vanished === 0 ? findings : { ...findings, vanished };
+}
+
+export function vanishedWarnings({ agents }: Fleet): string[] {
+  const vanished = agents.filter(({ hasVanished }) => hasVanished);
+  const what = "vanished in the last minutes";
+  return vanished.length === 0
+    ? []
+    : [`${describe(findingOf(vanished, NAMED_MAX.status), what)}; see paxlock agents`];
+}
+
+export interface PasswordUse {
+  /** Names the agents that use another password, or is null. */
+  readonly obstacle: string | null;
+  /** Says what could not be checked. */
+  readonly warnings: readonly string[];
+}
+
+/** Finds the agents that would lose their login if `user` kept only the password at `index`. */
+export function passwordUse(
+  { agents, unlistedNodes }: Fleet,
+  user: string,
+  index: number,
+): PasswordUse {
+  const own = agents.filter((agent) => isWorking(agent) && agent.user === user);
+  const sentence = (those: readonly ListedAgent[], what: string): string[] =>
+    those.length === 0 ? [] : [describe(findingOf(those, NAMED_MAX.maintenance), what)];
+  const old = own.filter(({ passwordIndex = index }) => passwordIndex !== index);
+  const unknown = own.filter(({ passwordIndex }) => passwordIndex === undefined);
+  return {
+    obstacle: sentence(old, "would lose the login")[0] ?? null,
+    warnings: [
+      ...sentence(unknown, "could not be checked for an old password"),
+      ...unlistedNodes.map(unlistedWarning),
+    ],
+  };
 }
 
 /** Returns one sentence for each fault that the nodes report. */

@@ -34,6 +34,10 @@ interface ReportedLogin {
 }
 
 export class LinkedAgent {
+  /** From the latest report, also if the agent now reports to another node. */
+  id: string | null = null;
+  /** True if the link should not end or fall silent before the agent has withdrawn its report. */
+  owesGoodbye = false;
   #reported: {
     readonly report: SelfReport;
     readonly login: ReportedLogin | null;
@@ -62,6 +66,8 @@ export class LinkedAgent {
     if (before !== null && before.hash !== login?.hash) this.#attempt = null;
     this.#reported = frame && { report: frame.report, login, atMs };
     this.#verdict = null;
+    this.id = frame?.report.id ?? this.id;
+    this.owesGoodbye = frame?.saysGoodbye === true;
   }
 
   loggedIn(user: string, atMs: Millis): void {
@@ -100,7 +106,14 @@ export class LinkedAgent {
       return failed(login.refusedName, WRONG_PASS.text, 0);
     const user = login?.user ?? attempt?.user;
     const isAnonymous = user === undefined && needsLogin({ authenticated: false }, users);
-    return { ...about, address, user: printable(user ?? ""), login: isAnonymous ? "none" : "ok" };
+    const passwordIndex = login === null ? -1 : passwordIndexOf(login, users);
+    return {
+      ...about,
+      address,
+      user: printable(user ?? ""),
+      login: isAnonymous ? "none" : "ok",
+      ...(passwordIndex >= 0 && { passwordIndex }),
+    };
   }
 
   /** The agent never learns the result, so a report cannot be used to guess passwords. */
@@ -113,6 +126,14 @@ export class LinkedAgent {
     }
     return this.#verdict.isValid;
   }
+}
+
+function passwordIndexOf({ user, hash }: ReportedLogin, users: UserDirectory): number {
+  return (
+    findUser(user, users)
+      ?.passwords({ ...users, sha256 })
+      .indexOf(`#${hash}`) ?? -1
+  );
 }
 
 /** Without a password, the name may be a misplaced password. */

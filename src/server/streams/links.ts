@@ -30,6 +30,7 @@ import { MessageLog } from "./message-log.ts";
 import { NodeList } from "./node-list.ts";
 import { cancelWaits } from "./stream-cancels.ts";
 import type { StreamSocket } from "./stream-socket.ts";
+import { asVanished, VANISHED_SILENCE_MS, VanishedAgents } from "./vanished-agents.ts";
 
 /** A node reports to its agents for each such period of work without a flush. With many links, that is work too. */
 const BUSY_MS = { least: 50, perLink: 0.1 };
@@ -71,6 +72,7 @@ export class Links {
   readonly #check: LeaderCheck;
   readonly #identity: IdentityView;
   readonly #heartbeats: Heartbeats;
+  readonly #vanished = new VanishedAgents();
   readonly #warning = new WarningThrottle();
   #dirty: Link[] = [];
   /** The server's busy time at the last flush or report, and when a command last checked it. */
@@ -104,15 +106,17 @@ export class Links {
     };
   }
 
-  /** Returns the agents that report to this node. */
+  /** Returns the agents that report to this node, and those that have vanished from it. */
   list(): ListedAgent[] {
-    const [node, nowMs] = [this.#core.self, this.#core.clock.monotonicMs()];
-    return [...this.#links.values()].flatMap(({ id, agent, socket, streams, revision }) => {
-      const address = (socket.remoteAddress ?? "?").replace(/^::ffff:(?=\d+\.)/, "");
-      const sendsReports = revision >= REVISIONS.v0_13;
-      const seen = { nowMs, node, linkId: id, address, streams: streams.size, sendsReports };
-      return agent.listing(seen, this.#server.users) ?? [];
+    const nowMs = this.#core.clock.monotonicMs();
+    const linked = [...this.#links.values()].flatMap((link) => {
+      this.#vanished.heard(link.agent.id, link.heardAtMs);
+      const [agent, silentMs] = [this.#listing(link), nowMs - link.heardAtMs];
+      if (agent === null) return [];
+      const isGone = silentMs >= VANISHED_SILENCE_MS && mayVanish(link, agent);
+      return isGone ? asVanished(agent, silentMs) : agent;
     });
+    return [...linked, ...this.#vanished.list(nowMs)];
   }
 
   summary(): AgentSummary {
@@ -180,6 +184,20 @@ export class Links {
     }
   }
 
+  #listing({ id, agent, socket, streams, revision }: Link): ListedAgent | null {
+    const [node, nowMs] = [this.#core.self, this.#core.clock.monotonicMs()];
+    const address = (socket.remoteAddress ?? "?").replace(/^::ffff:(?=\d+\.)/, "");
+    const sendsReports = revision >= REVISIONS.v0_13;
+    const seen = { nowMs, node, linkId: id, address, streams: streams.size, sendsReports };
+    return agent.listing(seen, this.#server.users);
+  }
+
+  #noteEnd(link: Link): void {
+    const agent = this.#listing(link);
+    if (agent !== null && mayVanish(link, agent)) this.#vanished.add(agent, link.heardAtMs);
+    else this.#vanished.heard(link.agent.id, link.heardAtMs);
+  }
+
   #reportIfBusy(isFlush: boolean): void {
     const busyMs = this.#server.busyMs();
     const periodMs = BUSY_MS.least + BUSY_MS.perLink * this.#links.size;
@@ -225,6 +243,7 @@ export class Links {
       },
       closed: (link, problem) => {
         this.#links.delete(link.id);
+        this.#noteEnd(link);
         if (problem !== null && this.#warning.allows(clock.monotonicMs()))
           server.warn(`closed the link of an agent that sent ${problem}`, link.address);
       },
@@ -263,6 +282,11 @@ export class Links {
       stalledMs: isLeaving ? 0 : this.#check.stalledMs(request === "urgent"),
     };
   }
+}
+
+/** An agent needs a valid login, so that a stranger cannot fill the list. */
+function mayVanish(link: Link, { login }: ListedAgent): boolean {
+  return link.agent.owesGoodbye && login === "ok";
 }
 
 /** The host is the link's own, because an agent could forge any other in the audit history. */

@@ -1,7 +1,7 @@
 /** The Agents view: every connected agent, starting with those that need an operator. */
 import type { VNode } from "preact";
 import type { Fleet, FleetAgent } from "../../../commands/paxos/fleet.ts";
-import { AGENT_FAULTS, FAULT_LABELS, unlistedWarning } from "../../../commands/paxos/fleet.ts";
+import { FAULT_LABELS, FLEET_FAULTS, unlistedWarning } from "../../../commands/paxos/fleet.ts";
 import { get } from "../api.ts";
 import type { Context } from "../context.ts";
 import { count, duration, plural, sentence } from "../model/format.ts";
@@ -15,7 +15,7 @@ import { changeParams } from "../route.ts";
 /** A longer list is refreshed less often, because the nodes build all of it each time. */
 const REFRESH_MS_PER_AGENT = 10;
 
-const TONES = { failedLogin: "critical", oneNode: "warning" } as const;
+const TONES = { failedLogin: "critical", oneNode: "warning", vanished: "warning" } as const;
 
 const versionOf = ({ version }: FleetAgent): string => version || "before 0.13.0";
 
@@ -133,7 +133,7 @@ function matches(agent: FleetAgent, search: string): boolean {
 
 function totals({ agents }: Fleet): string {
   const connections = agents.reduce((sum, agent) => sum + agent.connections, 0);
-  const faulty = AGENT_FAULTS.flatMap((fault) => {
+  const faulty = FLEET_FAULTS.flatMap((fault) => {
     const { length } = agents.filter(({ faults }) => faults.includes(fault));
     return length === 0 ? [] : `${count(length)} ${FAULT_LABELS[fault]}`;
   });
