@@ -260,7 +260,7 @@ export const FEATURES = {
   // Level 17.
   /** The first vote on a Redlock port takes the lock, and excludes other values and database 0. */
   firstVote: 17,
-  /** LOCK.TICKET, and LOCK.CHECK in a script or transaction, do not confirm a hold whose session is ending. */
+  /** LOCK.RENEW, LOCK.TICKET and a logged LOCK.CHECK do not confirm a hold whose session is ending. */
   endingHolds: 17,
   /** Nodes name their cluster's identity, and a split records that of the parent. PAXOS.IDENTITY exists. */
   clusterIdentity: 17,

@@ -30,7 +30,11 @@ export type Inspect = (operation: Operation) => Reply;
 /** A string to which each write appends its own token. */
 class Log {
   readonly key: string;
-  /** False if scripts write it without declaring it, which receipts do not order. */
+  /**
+   * False if scripts write it without declaring it, which receipts do not order.
+   *
+   * Allowed by failover.md: "A resent command can run after a later write of its pipeline to a script's undeclared key."
+   */
   readonly isOrdered: boolean;
   /** By token. `lengthOf` finds the new length of the string in a result. */
   readonly writes = new Map<string, { command: Command; lengthOf: (result: Reply) => Reply }>();
