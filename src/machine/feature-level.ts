@@ -260,6 +260,8 @@ export const FEATURES = {
   // Level 17.
   /** The first vote on a Redlock port takes the lock, and excludes other values and database 0. */
   firstVote: 17,
+  /** An owner with a negative thread ID is recognised as Redisson's, so that LOCK.BREAK wakes its waiters. */
+  negativeThreadIds: 17,
   /** LOCK.RENEW, LOCK.TICKET and a logged LOCK.CHECK do not confirm a hold whose session is ending. */
   endingHolds: 17,
   /** Nodes name their cluster's identity, and a split records that of the parent. PAXOS.IDENTITY exists. */

@@ -211,6 +211,17 @@ suite("machine/locks/collections", (test) => {
     ]);
   });
 
+  test("a break wakes Redisson's waiters if the holder's thread ID is negative, from the level that knows such IDs", () => {
+    const messages = [FEATURES.negativeThreadIds - 1, FEATURES.negativeThreadIds].map((level) => {
+      const rig = new CommandRig(0, { level });
+      take(rig, "k", `${UUID}:-8123456789012345678`);
+      rig.run("lock.break k");
+      return messagesOf(rig.machine).filter(({ sharded }) => !sharded).length;
+    });
+
+    assert.equal(messages, [0, 1]);
+  });
+
   test("counters, helper keys and ordinary collections have no events and are not listed", async () => {
     const rig = await withLua();
     rig.run(
