@@ -58,6 +58,7 @@ export const AGENT_SUMMARY = record({
   /** Each finding is absent if no agent has that fault. */
   failedLogin: optional(FINDING),
   oneNode: optional(FINDING),
+  otherCluster: optional(FINDING),
   /** The agents that this node lists as vanished. Another node may know that they still run. */
   vanished: optional(integer),
 });

@@ -332,7 +332,7 @@ export const cluster = ofCommand({
               agents: object(
                 "AgentSummary",
                 { agents: number, streams: number, resumed: number },
-                { failedLogin: agentFinding, oneNode: agentFinding },
+                { failedLogin: agentFinding, oneNode: agentFinding, otherCluster: agentFinding },
               ),
               sinkErrors: list(object("SinkError", { sink: text, error: text })),
               recovery: object("Recovery", {

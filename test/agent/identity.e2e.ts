@@ -132,8 +132,10 @@ suite(
               await failsReady(config);
               await logs(agent, "files name another cluster");
               await until("the cluster shows the problem", async () =>
-                (await succeed("agents", "--port", port)).includes("another cluster"),
+                (await succeed("agents", "--port", port)).includes("must be restarted"),
               );
+              const { stdout } = await runPaxlock(["status", "--port", String(port)]);
+              assert.match(stdout, "1 agent must be restarted to use another cluster");
             });
           }),
         );

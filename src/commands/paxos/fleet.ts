@@ -4,6 +4,7 @@
  */
 import type { AgentFinding, AgentSummary, ListedAgent } from "../../admin/agents.ts";
 import { AGENTS } from "../../admin/agents.ts";
+import { OTHER_CLUSTER_FILES } from "../../base/cluster-identity.ts";
 import type { NodeId } from "../../base/ids.ts";
 
 /** The admin command behind PAXOS.STATUS AGENTS. */
@@ -13,7 +14,7 @@ export const LIST_AGENTS = "paxos.list-agents";
 const NAMED_MAX = { status: 3, maintenance: 20 };
 
 /** The faults that one node can find by itself. */
-export const AGENT_FAULTS = ["failedLogin", "oneNode"] as const;
+export const AGENT_FAULTS = ["failedLogin", "oneNode", "otherCluster"] as const;
 export type AgentFault = (typeof AGENT_FAULTS)[number];
 
 export const FLEET_FAULTS = [...AGENT_FAULTS, "vanished"] as const;
@@ -22,6 +23,7 @@ export type FleetFault = (typeof FLEET_FAULTS)[number];
 export const FAULT_LABELS: Readonly<Record<FleetFault, string>> = {
   failedLogin: "cannot log in",
   oneNode: "can use only one node",
+  otherCluster: "must be restarted to use another cluster",
   vanished: "vanished",
 };
 
@@ -64,11 +66,12 @@ function isWorking(agent: ListedAgent | undefined): boolean {
 }
 
 function hasFault(
-  { login, usableNodes, hasVanished }: ListedAgent,
+  { login, usableNodes, hasVanished, problem }: ListedAgent,
   fault: FleetFault,
   members: number,
 ): boolean {
   if (fault === "vanished") return hasVanished === true;
+  if (fault === "otherCluster") return problem.startsWith(OTHER_CLUSTER_FILES);
   return fault === "failedLogin" ? login === "failed" : members > 1 && usableNodes?.length === 1;
 }
 

@@ -15,7 +15,12 @@ import { changeParams } from "../route.ts";
 /** A longer list is refreshed less often, because the nodes build all of it each time. */
 const REFRESH_MS_PER_AGENT = 10;
 
-const TONES = { failedLogin: "critical", oneNode: "warning", vanished: "warning" } as const;
+const TONES = {
+  failedLogin: "critical",
+  oneNode: "warning",
+  otherCluster: "critical",
+  vanished: "warning",
+} as const;
 
 const versionOf = ({ version }: FleetAgent): string => version || "before 0.13.0";
 
