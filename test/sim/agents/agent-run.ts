@@ -6,6 +6,7 @@ import type { AgentEvent } from "../../../src/agent/ports.ts";
 import type { ClusterCopy } from "../../../src/backup/copy.ts";
 import { present } from "../../../src/base/assert.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
+import { RECEIPT_KEPT_MS } from "../../../src/base/limits.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import { IdentityView } from "../../../src/cluster/status/identity.ts";
 import { DEFAULT_TIMINGS } from "../../../src/group/timings.ts";
@@ -33,6 +34,7 @@ import type { Command, Result } from "./connection.ts";
 import { AppConnection } from "./connection.ts";
 import { FOREIGN_ADDRESS, ForeignCluster } from "./foreign-cluster.ts";
 import { isFailure, Ledger } from "./ledger.ts";
+import { LOGIN_DATABASES, LOGIN_WORKLOADS } from "./login-workloads.ts";
 import { inject, SILENT_FAULTS } from "./node-faults.ts";
 import { Outage, OUTAGE_FAULTS } from "./outage.ts";
 import { PauseLimit } from "./pause-limit.ts";
@@ -49,7 +51,7 @@ import { CHAOS_FAULTS, DELAYS, drawShape, drawTheme, NODE_FAULTS } from "./scena
 import { LEAVING_NODES, startSplit } from "./split.ts";
 import { UNNAMED_TEAMS } from "./unnamed-workloads.ts";
 import { Wires } from "./wires.ts";
-import { KEYS, TEAMS } from "./workloads.ts";
+import { KEYS, producing, TEAMS } from "./workloads.ts";
 
 const STEP_MS = 25;
 
@@ -153,6 +155,13 @@ export class AgentRun implements AppWorld {
     return this.#cluster.nodes.every(
       ({ core }) => (core?.group(0).summary.level ?? 0) >= FEATURES.namedWaits,
     );
+  }
+
+  get cancelsWaits(): boolean {
+    const hasLevel = this.#cluster.nodes.every(
+      ({ core }) => (core?.group(0).summary.level ?? 0) >= FEATURES.endedStreams,
+    );
+    return hasLevel && this.swarm.receiptKeptMs >= RECEIPT_KEPT_MS;
   }
 
   get nodeSettings(): AppWorld["nodeSettings"] {
@@ -504,9 +513,13 @@ export class AgentRun implements AppWorld {
       .map((team) => ({ team, database: null }));
     const hasUnnamed =
       this.#theme === "delays" || (this.#theme === "chaos" && random.split("unnamed").chance(1, 3));
+    const hasLogins = this.#theme === "chaos" && random.split("logins").chance(1, 2);
     const others = [
       ...(hasUnnamed ? UNNAMED_TEAMS : []),
       ...(this.#theme === "delays" ? COMMAND_TEAMS : []),
+      ...(hasLogins
+        ? [{ database: LOGIN_DATABASES[0], team: [...LOGIN_WORKLOADS, producing] }]
+        : []),
     ];
     for (const { team, database: own } of [...teams, ...others]) {
       const database = own ?? random.pick(["0", "0", "3", "tenant", "tenant"]);

@@ -53,6 +53,8 @@ export interface AppWorld {
   readonly keepsMessageOrder: boolean;
   /** False while a node of an older release keeps waits from moving. */
   readonly hasNamedWaits: boolean;
+  /** False if the pop of a closed connection may lose its element, see "Known limits". */
+  readonly cancelsWaits: boolean;
   readonly nodeSettings: readonly Settings[];
   readonly phase: "work" | "finish" | "audit" | "stop";
   /**

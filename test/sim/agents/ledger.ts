@@ -114,10 +114,9 @@ export class Ledger {
   readonly messages = new Map<string, Message>();
   readonly queue = new QueueOrder();
   /**
-   * The pops that may have taken an element to a connection that has closed.
+   * The pops that have returned UNKNOWN, or whose agent could not cancel them when their connection closed.
    *
-   * Allowed by known-limits.md: "A blocking pop can lose its element if the application disconnects while its node
-   * fails"
+   * Allowed by known-limits.md: "A blocking pop can lose its element if its agent fails, or is cut off for 30 seconds"
    */
   uncertainPops = 0;
   readonly #holders = new Map<string, { readonly owner: string; readonly untilMs: number }>();
@@ -155,6 +154,12 @@ export class Ledger {
     if (this.#popped.has(element))
       throw new Violation("an element is delivered once", `${element} was popped twice`);
     this.#popped.add(element);
+  }
+
+  /** True if {@link checkElements} would fail with `rest` in the list. */
+  lacksElements(rest: readonly string[]): boolean {
+    const lost = [...this.#pushed].filter((one) => !this.#popped.has(one) && !rest.includes(one));
+    return lost.length > this.uncertainPops;
   }
 
   /** Call this at the end, after the rest of the list has been passed to {@link popped}. */

@@ -127,9 +127,10 @@ export function consuming(app: Application): Workload {
     blocksMs,
     *round() {
       const sentAtMs = app.nowMs;
+      const { cancelsWaits } = app.world;
       const keys = app.random.chance(1, 4) ? ["{jobs}none", "jobs"] : ["jobs"];
       const result = yield* pipelined(app, counter, ["BLPOP", ...keys, String(blocksMs / 1_000)]);
-      if (isUncertain(result)) app.ledger.uncertainPops += 1;
+      if (result === undefined ? !cancelsWaits : isUncertain(result)) app.ledger.uncertainPops += 1;
       if (result === null) checkTimeout(app, sentAtMs, blocksMs);
       if (!Array.isArray(result)) return;
       app.world.tally.add("agent elements");

@@ -215,7 +215,10 @@ function listening(app: Application): Workload {
   };
 }
 
-function producing(app: Application): Workload {
+const CANCEL_MS = 12_000;
+
+export function producing(app: Application): Workload {
+  let deadlineMs: number | null = null;
   return {
     *round() {
       const element = app.unique();
@@ -224,6 +227,9 @@ function producing(app: Application): Workload {
     *audit() {
       const [rest] = yield [["LRANGE", "jobs", "0", "-1"]];
       if (!Array.isArray(rest)) return false;
+      // An agent may still have to find a node, and to cancel the pop of a closed connection.
+      deadlineMs ??= app.nowMs + CANCEL_MS;
+      if (app.ledger.lacksElements(rest.map(String)) && app.nowMs < deadlineMs) return false;
       for (const element of rest) app.ledger.popped(String(element));
       app.ledger.checkElements();
       return true;
