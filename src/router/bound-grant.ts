@@ -24,7 +24,7 @@ type ClaimRequest = Required<Pick<RoutedSink, "resolve" | "sentTo">> &
 /** The rest of the session timeout allows for the leader's ticks, clock drift and the delivery of the reply. */
 const TIMEOUT_SHARE = 0.75;
 
-/** On a cluster whose every write is late, a client must still get its ticket. */
+/** On a cluster whose every write is late, a claim must still end. */
 const CLAIMS_MAX = 3;
 
 /** False if the leader cannot have declared this node lost after receiving a request that was sent at `sentMs`. */
@@ -103,9 +103,10 @@ export function sendClaim(
     const sentMs = context.clock.boottimeMs();
     const resolve = (reply: Reply): void => {
       const isLate = ticketState(reply) === "claimed" && mayBeDeclaredLost(context, sentMs);
-      if (isLate && attempt < CLAIMS_MAX && mayRepeat()) send(attempt + 1);
+      const isDoubtful = isLate && mayRepeat();
+      if (isDoubtful && attempt < CLAIMS_MAX) send(attempt + 1);
       // Any other error would say that nothing was claimed.
-      else request.resolve(attempt > 1 && isError(reply) ? WAIT_UNKNOWN : reply);
+      else request.resolve(isDoubtful || (attempt > 1 && isError(reply)) ? WAIT_UNKNOWN : reply);
     };
     const sentTo = (owner: GroupId): void => request.sentTo(owner);
     context.router.send(group, claim, "write", {

@@ -4,6 +4,7 @@ import type { Reply } from "../../src/base/reply.ts";
 import { DEFAULT_TIMINGS } from "../../src/group/timings.ts";
 import { HOLD_ENDING } from "../../src/machine/error-replies.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
+import { sendClaim } from "../../src/router/bound-grant.ts";
 import { ticketState } from "../../src/router/lock-replies.ts";
 import type { ClusterOptions, TestNode } from "../replica/cluster-world.ts";
 import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
@@ -173,5 +174,32 @@ suite("router/bound-grant", (test) => {
     assert.is(textOf(world.answered(claim())), HOLD_ENDING.text);
     world.answered(new LockClient(node).resume(client.id()));
     assert.is(ticketState(world.answered(claim())), "claimed");
+  });
+
+  test("[L19] a claim whose every repeat is late returns UNKNOWN instead of the grant", () => {
+    let [nowMs, sent] = [0, 0];
+    const answer = new Answer();
+    const send = (
+      _group: number,
+      _claim: unknown,
+      _way: string,
+      sink: Pick<Answer, "resolve">,
+    ): void => {
+      sent += 1;
+      nowMs += DEFAULT_TIMINGS.sessionTimeoutMs;
+      sink.resolve({ kind: "map", entries: [["state", "claimed"]] });
+    };
+    const context = {
+      clock: { boottimeMs: () => nowMs },
+      timings: DEFAULT_TIMINGS,
+      group: () => ({ summary: { level: FEATURES.endingHolds } }),
+      router: { send },
+    };
+    const request = { group: 0, resolve: (reply: Reply) => answer.resolve(reply) };
+
+    sendClaim(context as never, 0, { kind: "lock-ticket", ticket: 1 }, request as never);
+
+    assert.is(sent, 3);
+    assert.match(textOf(answer.replies[0] ?? null), /^UNKNOWN /);
   });
 });
