@@ -348,6 +348,32 @@ suite("machine/named waits", (test) => {
     }
   });
 
+  test("the end of a stream leaves a pop from before level 17 to its node, which can put the element back", () => {
+    const rig = new Group(0, { level: FEATURES.endedStreams - 1 });
+    const wait = NamedWait.pop("a", ["jobs"]);
+    wait.send(rig, 1);
+    Object.assign(rig, { level: FEATURES.endedStreams });
+    run(rig, "rpush", "jobs", "x", "y");
+    wait.end(rig, 1);
+
+    assert.is(wait.undo(rig, 1), UNDO.nothingLeft);
+    assert.equal(run(rig, "lpop", "jobs", "9"), ["x", "y"]);
+  });
+
+  test("the end of a stream tries again to put back an element that its key has refused", () => {
+    const rig = new Group(0);
+    const wait = NamedWait.pop("a", ["jobs"]);
+    wait.send(rig, 1);
+    run(rig, "rpush", "jobs", "x");
+    run(rig, "sadd", "jobs", "another type");
+    wait.end(rig, 1);
+    run(rig, "spop", "jobs");
+    wait.end(rig, 1);
+    wait.end(rig, 1);
+
+    assert.equal(run(rig, "lpop", "jobs", "9"), ["x"]);
+  });
+
   test("a name that is reused for another command gets no result", () => {
     const { rig, wait } = granted();
 

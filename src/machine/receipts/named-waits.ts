@@ -197,19 +197,30 @@ export function cancelForGood(
   attempt: number,
   commands: MachineCommands,
 ): void {
-  const receipt = claim(keyspace, found, found.wait.claimant, attempt);
-  const { state, pop, endsMs } = receipt.wait;
-  if (state === "undone") return;
-  if (state === "queued" || !receipt.kinds.endsWith("element-pop"))
-    return cancel(keyspace, receipt);
-  if (pop === undefined) return;
+  const { state, claimant } = found.wait;
+  const hasPopped = state === "decided" && found.kinds.endsWith("element-pop");
+  // A claim would void the undo of the node, and the agent's second cancellation. Either may still return the element.
+  if (hasPopped && !returnElement(keyspace, found, commands)) return;
+  const receipt = claim(keyspace, found, claimant, attempt);
+  if (hasPopped) markUndone(keyspace, receipt);
+  else if (state !== "undone") cancel(keyspace, receipt);
+}
+
+/** Puts the element of a pop back, from its record alone. Returns false if that is impossible. */
+function returnElement(
+  keyspace: Keyspace,
+  receipt: WaitReceipt,
+  commands: MachineCommands,
+): boolean {
+  const { pop, endsMs } = receipt.wait;
+  if (pop === undefined) return false;
   const [db, command = "", end = ""] = pop.split(" ");
   const request = { db: Number(db), before: [command], after: [end] };
   const back = putBackOperation(request, resultOf(keyspace, receipt), endsMs);
-  if (back?.kind !== "element-put-back") return;
+  if (back?.kind !== "element-put-back") return false;
   const { hasMoved, slots } = keyspace.ownership;
-  if (hasMoved && !slots.has(keySlot(back.db, back.key))) return;
-  if (!isError(putBack(keyspace, back, commands))) markUndone(keyspace, receipt);
+  if (hasMoved && !slots.has(keySlot(back.db, back.key))) return false;
+  return !isError(putBack(keyspace, back, commands));
 }
 
 /** See {@link WaitRecord.pop}. */
