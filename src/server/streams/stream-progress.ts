@@ -289,7 +289,9 @@ export class StreamProgress {
   #decideWithoutReceipt({ offset, kind }: CommandFacts, { isInTurn }: Situation): Decision {
     // This node may lag behind one that has started the wait under its name.
     const mayBeNamed = isWait(kind) && this.isResent(offset) && offset > this.#unnamedThrough;
-    if (mayBeNamed && offset > this.#startedThrough && this.#mayAwaitLevel) return this.#askLevel();
+    // [S1] An earlier redirect may still be rejected, and only an open stream then starts to refuse.
+    if (mayBeNamed && offset > this.#startedThrough && this.#mayAwaitLevel)
+      return isInTurn ? this.#askLevel() : HOLD.turn;
     // The previous node undoes a wait or a session, even if its reply were delivered from here.
     if (mayBeNamed || offset <= this.#startedThrough)
       return kind === "tied" ? REFUSE.resent : CLOSE;
