@@ -400,8 +400,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "the late claim of a ticket is delivered",
     file: "router/bound-grant.ts",
-    find: "if (isLate && attempt",
-    replace: "if (false && attempt",
+    find: "isDoubtful = isLate &&",
+    replace: "isDoubtful = false &&",
     scenario: { file: SWEEP, title: "BIND under one fault" },
   },
   {
