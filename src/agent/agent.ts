@@ -310,7 +310,8 @@ export class Agent {
     }
     if (this.#outage.isActive) return endWaits(this.#homeless, this.#links.open(), nowMs);
     for (const [stream, sinceMs] of this.#homeless) {
-      if (nowMs - sinceMs < AGENT_PATIENCE_MS) break;
+      // A write that may have run needs a node for its UNKNOWN, so an outage does not count towards this limit.
+      if (nowMs - Math.max(sinceMs, this.#outage.endedAtMs) < AGENT_PATIENCE_MS) break;
       stream.close(`no node was available for ${AGENT_PATIENCE_MS / 1000} seconds`);
     }
   }

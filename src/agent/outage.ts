@@ -22,6 +22,7 @@ const RECOVERY_MS: Millis = 300;
 
 export class Outage {
   isActive = false;
+  endedAtMs: Millis = -Infinity;
   /** Since when a link can serve requests, or Infinity. */
   #servedSinceMs: Millis = Infinity;
 
@@ -34,6 +35,7 @@ export class Outage {
     this.isActive = wasActive
       ? open.length > 0 && nowMs - this.#servedSinceMs < RECOVERY_MS
       : !isServed && heard.some(({ isLeaderless }) => isLeaderless);
+    if (wasActive && !this.isActive) this.endedAtMs = nowMs;
     return this.isActive !== wasActive;
   }
 }

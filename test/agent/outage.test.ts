@@ -1,6 +1,6 @@
 /** The agent while its nodes have no leader, in virtual time. The simulator's theme `outage` has real nodes. */
 import * as assert from "uvu/assert";
-import { AGENT_OUTAGE_MS } from "../../src/base/limits.ts";
+import { AGENT_OUTAGE_MS, AGENT_PATIENCE_MS } from "../../src/base/limits.ts";
 import { suite } from "../support/suite.ts";
 import { FakeCluster, VirtualAgent } from "./fake-nodes.ts";
 
@@ -88,5 +88,22 @@ suite("agent: outage", (test) => {
     cluster.pass(10);
 
     assert.equal([client.received, agent.core.isInOutage], ["ab", false]);
+  });
+
+  test("a write that may have run outlasts a restart of the last node", () => {
+    const { cluster, agent, client, setLeaderless } = started();
+    for (const node of cluster.nodes) node.isDeaf = true;
+    client.send("b");
+    cluster.pass(10);
+    setLeaderless(true);
+    cluster.pass(AGENT_PATIENCE_MS + 1_000);
+    for (const node of cluster.nodes) node.kill();
+    cluster.pass(1_000);
+    assert.equal([client.isClosed, agent.core.isInOutage], [false, false]);
+
+    for (const node of cluster.nodes) [node.isUp, node.isDeaf] = [true, false];
+    setLeaderless(false);
+    cluster.pass(1_000);
+    assert.equal([client.received, client.isClosed], ["ab", false]);
   });
 });
