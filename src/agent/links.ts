@@ -314,8 +314,12 @@ export class Links<Stream extends LinkedStream> {
     const [choice, earlier] = [this.#choice, this.#choice.own];
     if (cluster === null || !link?.status || link.cluster !== cluster) return;
     if (choice.isOwn(cluster)) return;
+    // An address with two links votes for the agent's cluster while one of them leads there.
+    const stays = (each: Target): number =>
+      Number(choice.isOwn(each.cluster) && !choice.mayBeOwn(cluster));
+    const targets = [...this.#targets].sort((one, other) => stays(other) - stays(one));
     const votes = (isListed: (target: Target) => boolean): Vote[] =>
-      votesOf(this.#targets.filter(isListed), nowMs, DOUBT_MS);
+      votesOf(targets.filter(isListed), nowMs, DOUBT_MS);
     const configured = votes(({ isConfigured }) => isConfigured);
     const learnt = votes(({ tier }) => tier === TIERS.learnt);
     const verdict = choice.judge(cluster, configured, learnt);

@@ -1,10 +1,11 @@
 /** [S11] Which cluster an agent uses, in virtual time. All clusters have the same name unless a split changes it. */
 import * as assert from "uvu/assert";
 import type { Following } from "../../src/agent/address-list.ts";
+import { present } from "../../src/base/assert.ts";
 import type { ClusterIdentity } from "../../src/base/cluster-identity.ts";
 import { suite } from "../support/suite.ts";
 import type { FakeNode } from "./fake-nodes.ts";
-import { FakeCluster, VirtualAgent } from "./fake-nodes.ts";
+import { BALANCER, FakeCluster, VirtualAgent } from "./fake-nodes.ts";
 
 const [A = "", B = "", C = ""] = ["a", "b", "c"].map((digit) => digit.repeat(32));
 
@@ -224,4 +225,21 @@ suite("agent: changing clusters", (test) => {
       assert.equal([used(agent), changes(agent)], [expected, Number(expected === B)]);
     });
   }
+
+  test("a split does not take an agent whose only address also leads to a staying node", () => {
+    for (const leaving of [0, 1]) {
+      const { cluster, nodes } = scene(A, A);
+      let dials = 0;
+      cluster.balance = () => present(nodes[(dials += 1) % 2], "a node");
+      const agent = new VirtualAgent(cluster, "agent", { addresses: [BALANCER] });
+      cluster.pass(3_000);
+      const child = { name: "one-split1", ancestors: [A], founders: [leaving + 1] };
+      form(nodes.slice(leaving, leaving + 1), B, child);
+      cluster.pass(8_000);
+      const client = agent.connect("new");
+      cluster.pass(1_000);
+
+      assert.equal([client.received, nodes[leaving]?.opened, changes(agent)], ["new", [], 0]);
+    }
+  });
 });
