@@ -11,7 +11,7 @@ export interface ClusterName {
 export interface ClusterIdentity extends ClusterName {
   /** The identities and the names of the clusters that restores have replaced with this one. */
   readonly replaces: readonly string[];
-  /** The identities of the clusters from which splits have led to this one, and of those that they had replaced. */
+  /** The identities of the clusters from which splits have led to this one or to a replaced one, and of their predecessors. */
   readonly ancestors: readonly string[];
   /** The nodes that a split has given to this cluster. */
   readonly founders: readonly NodeId[];

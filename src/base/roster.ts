@@ -18,13 +18,17 @@ export interface Roster {
 
 export const EMPTY_ROSTER: Roster = { directories: new Map(), replaces: [] };
 
-/** Names a replaced cluster: one entry with its ID, one with any identity, and one for each known data directory. */
+/** Marks an ancestor of a replaced cluster. The parent of a split keeps serving, so a restore does not replace it. */
+export const ANCESTOR_PREFIX = "ancestor=";
+
+/** Names a replaced cluster: one entry each for its ID, any identity, its known data directories and its ancestors. */
 export function replacedEntries(
-  { name, identity }: ClusterName,
+  { name, identity, ancestors = [] }: ClusterName & { readonly ancestors?: readonly string[] },
   directories: Roster["directories"],
 ): string[] {
   const members = [...directories].map(([node, { id }]) => `${name} ${node} ${id}`);
-  return [name, ...(identity === "" ? [] : [identity]), ...members];
+  const inherited = ancestors.map((ancestor) => ANCESTOR_PREFIX + ancestor);
+  return [name, ...(identity === "" ? [] : [identity]), ...members, ...inherited];
 }
 
 /**

@@ -8,6 +8,7 @@
 import type { ClusterIdentity } from "../base/cluster-identity.ts";
 import { IDENTITY_DIGITS } from "../base/cluster-identity.ts";
 import type { Roster } from "../base/roster.ts";
+import { ANCESTOR_PREFIX } from "../base/roster.ts";
 import { sha1Hex } from "../base/sha1.ts";
 import type { ClusterMap } from "./cluster-map.ts";
 import { decodeDirectories } from "./member-directories.ts";
@@ -22,11 +23,15 @@ export function identityOf(
   const { ancestors = [], founders = [] } = origin ?? {};
   const [first] = directories.values();
   const seed = ancestors[0] ?? first?.id;
+  const inherited = new Set(replaces.filter((entry) => entry.startsWith(ANCESTOR_PREFIX)));
   return {
     name,
     identity: seed === undefined ? "" : sha1Hex(`${seed} ${name}`).slice(0, IDENTITY_DIGITS),
-    replaces: replaces.filter((entry) => !entry.includes(" ")),
-    ancestors,
+    replaces: replaces.filter((entry) => !entry.includes(" ") && !inherited.has(entry)),
+    ancestors: [
+      ...ancestors,
+      ...[...inherited].map((entry) => entry.slice(ANCESTOR_PREFIX.length)),
+    ],
     founders,
   };
 }

@@ -49,4 +49,15 @@ suite("machine/cluster-identity", (test) => {
       "d0761ae769471e5f8346edb709d60205",
     ]);
   });
+
+  test("a restored cluster keeps the ancestors of a split, and does not replace them", () => {
+    const parent = "a".repeat(32);
+    const map = { ...MAP, origin: { cluster: "one-split1", founders: [4], ancestors: [parent] } };
+    const old = identityOf("one-split1", map, rosterWith());
+    const roster = { ...rosterWith("bb"), replaces: replacedEntries(old, new Map()) };
+    const { identity, replaces, ancestors } = identityOf("two", MAP, roster);
+
+    assert.equal([replaces, ancestors], [["one-split1", old.identity], [parent]]);
+    assert.is(identity, identityOf("two", MAP, rosterWith("bb")).identity);
+  });
 });
