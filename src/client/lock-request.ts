@@ -177,7 +177,8 @@ export class LockRequest {
           if (isTemporary(thrown) && clock.nowMs() < this.#endMs) return null;
           throw thrown;
         });
-        if (granted !== null && bind) return { ...granted, session: { line, sentMs: answer.sentMs } };
+        if (granted !== null && bind)
+          return { ...granted, session: { line, sentMs: answer.sentMs } };
         if (granted !== null) {
           lines.give(line);
           return granted;
