@@ -1,15 +1,12 @@
 /** Decides which cluster an agent uses [S11]. Using two clusters would give their locks two holders. */
 import type { ClusterIdentity, ClusterName } from "../base/cluster-identity.ts";
 import type { NodeId } from "../base/ids.ts";
-import { isDescendantOf } from "../base/lineage.ts";
 
 /** What one listed address has last answered. It is *absent* if it now fails or is silent. */
 export interface Vote {
   readonly cluster: ClusterIdentity | null;
   readonly node: NodeId;
   readonly isAbsent: boolean;
-  /** The names of the other clusters that were known when the node was last ready. */
-  readonly rivals: readonly string[];
 }
 
 export class ClusterChoice {
@@ -17,8 +14,6 @@ export class ClusterChoice {
   /** False while the agent knows only a cluster that could never carry a stream. */
   #isSettled: boolean;
   #isTentative: boolean;
-  /** The names of the clusters that have answered beside the agent's own. They matter only without identities. */
-  readonly foreign = new Set<string>();
 
   constructor(own: ClusterName | null, isTentative = false) {
     [this.own, this.#isSettled, this.#isTentative] = [own, own !== null, isTentative];
@@ -43,7 +38,7 @@ export class ClusterChoice {
 
   /** Says whether `other` is the agent's first cluster or its own with a new identity (`same`), or replaces it (`next`). */
   judge(other: ClusterIdentity, configured: Vote[], learnt: Vote[]): "same" | "next" | null {
-    const [{ own }, preferred] = [this, learnt.length > 0 ? learnt : configured];
+    const { own } = this;
     const isFor = ({ cluster }: Vote): boolean =>
       cluster?.identity === other.identity && cluster.name === other.name;
     const share = (votes: readonly Vote[]): number => votes.filter(isFor).length / votes.length;
@@ -54,24 +49,19 @@ export class ClusterChoice {
       return share(configured) >= 1 / 2 || other.identity === "" ? "same" : null;
     }
     if (this.#isTentative && [...configured, ...learnt].every(isFor)) return "next";
-    const isByName = own.identity === "";
-    if (!isByName && other.replaces.includes(own.identity)) return "next";
-    if (isByName && other.name === own.name) {
+    if (own.identity === "") {
+      const isUpgraded = other.name === own.name && other.identity !== "";
+      const preferred = learnt.length > 0 ? learnt : configured;
       const answered = preferred.filter(({ cluster }) => cluster !== null);
-      return other.identity !== "" && share(answered) > 1 / 2 ? "same" : null;
+      return isUpgraded && share(answered) > 1 / 2 ? "same" : null;
     }
+    if (other.replaces.includes(own.identity)) return "next";
+    if (!other.ancestors.includes(own.identity)) return null;
     // An absent node of the agent's cluster may return, unless a split has taken it.
-    const mayStay = ({ cluster, node, isAbsent, rivals }: Vote): boolean => {
-      if (!isAbsent) return cluster === null || this.isOwn(cluster);
-      const hasStayed = isByName ? rivals.includes(other.name) : !other.founders.includes(node);
-      return this.isOwn(cluster) && hasStayed;
-    };
-    if (isByName ? isDescendantOf(other.name, own.name) : other.ancestors.includes(own.identity))
-      return share(configured) > 1 / 2 && !configured.some(mayStay) ? "next" : null;
-    // Without identities, a restored cluster is one that has taken the place of the agent's own.
-    if (!isByName || [...configured, ...learnt].some(mayStay)) return null;
-    const isNamed = other.replaces.includes(own.name);
-    if (!isNamed && (other.identity !== "" || this.foreign.has(other.name))) return null;
-    return Math.max(share(preferred), isNamed ? share(configured) : 0) > 1 / 2 ? "next" : null;
+    const mayStay = ({ cluster, node, isAbsent }: Vote): boolean =>
+      isAbsent
+        ? this.isOwn(cluster) && !other.founders.includes(node)
+        : cluster === null || this.isOwn(cluster);
+    return share(configured) > 1 / 2 && !configured.some(mayStay) ? "next" : null;
   }
 }

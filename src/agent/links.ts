@@ -11,6 +11,7 @@ import type { Vote } from "./cluster-choice.ts";
 import { ClusterChoice } from "./cluster-choice.ts";
 import { conflictOf } from "./conflict.ts";
 import type { StatusFrame } from "./frames.ts";
+import { isConfiguredForOther, isLegacy, LegacyChoice } from "./legacy-choice.ts";
 import type { LinkedStream } from "./link.ts";
 import { Link } from "./link.ts";
 import type { AgentPorts, Conflict } from "./ports.ts";
@@ -43,6 +44,7 @@ export class Links<Stream extends LinkedStream> {
   readonly #owner: LinksOwner<Stream>;
   readonly #addresses: AddressList;
   readonly #choice: ClusterChoice;
+  readonly #legacy: LegacyChoice;
   /** What a node of the agent's cluster has last said about it. Null until one has answered. */
   #cluster: ClusterIdentity | null = null;
   #reportedConflict: string | null = null;
@@ -56,6 +58,7 @@ export class Links<Stream extends LinkedStream> {
     this.#owner = owner;
     this.#addresses = addresses;
     this.#choice = new ClusterChoice(addresses.firstCluster, addresses.isFirstTentative);
+    this.#legacy = new LegacyChoice(ports.clock.monotonicMs());
     this.#hasHadReceipts = addresses.firstCluster !== null;
     this.#arrange();
   }
@@ -296,13 +299,13 @@ export class Links<Stream extends LinkedStream> {
       return;
     [target.cluster, target.node] = [cluster, status.node];
     this.#consider(target, link.heardAtMs);
+    if (this.#followsByName(target, cluster, previous))
+      this.#adopt(target, cluster, status, "next");
     const { own } = choice;
     if (own === null) return;
     const mayStay = wasOwn && previous?.hasReceipts === true;
     target.isOwn = mayStay ? choice.mayBeOwn(cluster) : choice.isOwn(cluster);
     if (target.isOwn) return this.#reached(target, cluster, status);
-    if (this.#targets.some((other) => this.#works(other, link.heardAtMs)))
-      choice.foreign.add(cluster.name);
     const problem = `it belongs to cluster ${describeCluster(cluster)}, but this agent uses cluster ${describeCluster(own)}`;
     if (this.#isInUse(target)) link.fail(problem);
     else if (own.identity !== "" || !choice.mayBeOwn(cluster)) this.#report(target, problem);
@@ -311,7 +314,7 @@ export class Links<Stream extends LinkedStream> {
   /** Changes to the cluster of `target` if the rules say so. */
   #consider(target: Target<Stream>, nowMs: Millis): void {
     const { cluster, link } = target;
-    const [choice, earlier] = [this.#choice, this.#choice.own];
+    const choice = this.#choice;
     if (cluster === null || !link?.status || link.cluster !== cluster) return;
     if (choice.isOwn(cluster)) return;
     // An address with two links votes for the agent's cluster while one of them leads there.
@@ -323,13 +326,49 @@ export class Links<Stream extends LinkedStream> {
     const configured = votes(({ isConfigured }) => isConfigured);
     const learnt = votes(({ tier }) => tier === TIERS.learnt);
     const verdict = choice.judge(cluster, configured, learnt);
-    if (verdict === null) return this.#reportMinority(target, configured);
-    choice.use(cluster, link.status.hasReceipts);
+    if (verdict === null) this.#reportMinority(target, configured);
+    else this.#adopt(target, cluster, link.status, verdict);
+  }
+
+  /** Decides whether an agent that knows no identity changes to `other`, which has just answered at `target`. */
+  #followsByName(target: Target, other: ClusterIdentity, previous: StatusFrame | null): boolean {
+    const [{ own }, addresses] = [this.#choice, this.#addresses];
+    if (own === null) return false;
+    const encounter = { own, other, targets: this.#targets };
+    if (!isLegacy(encounter, addresses.identity)) return false;
+    const nowMs = this.#ports.clock.monotonicMs();
+    const hasLeft =
+      target.isConfigured &&
+      addresses.mayHaveLeftFor(other.name) &&
+      isConfiguredForOther(encounter);
+    if (hasLeft || (target.isOwn && previous?.cluster === own.name))
+      this.#legacy.splitOff(other.name, nowMs);
+    if (hasLeft) this.#returnToConfigured();
+    return this.#legacy.follows({ own, other, targets: this.#targets }, nowMs);
+  }
+
+  /** Learnt nodes must not keep the agent on the wrong side of a split. */
+  #returnToConfigured(): void {
+    this.#addresses.forget();
+    this.#arrange();
+    const others = this.#targets.filter(({ isConfigured }) => !isConfigured);
+    this.#targets = this.#targets.filter(({ isConfigured }) => isConfigured);
+    for (const { link } of others) link?.fail("a split has separated it from the configured nodes");
+  }
+
+  #adopt(
+    target: Target<Stream>,
+    cluster: ClusterIdentity,
+    status: StatusFrame,
+    verdict: "same" | "next",
+  ): void {
+    const [choice, earlier] = [this.#choice, this.#choice.own];
+    choice.use(cluster, status.hasReceipts);
     for (const other of this.#targets) {
       const isKept = verdict === "same" && other.isOwn && other.link?.status?.hasReceipts === true;
       other.isOwn = isKept || choice.isOwn(other.link?.status ? other.link.cluster : null);
     }
-    this.#reached(target, cluster, link.status);
+    this.#reached(target, cluster, status);
     if (verdict === "same" || earlier === null) return;
     this.#addresses.forget();
     this.#arrange();
@@ -338,12 +377,8 @@ export class Links<Stream extends LinkedStream> {
     this.#owner.clusterChanged();
   }
 
-  #reached(
-    target: Target<Stream>,
-    cluster: ClusterIdentity,
-    { hasReceipts, state }: StatusFrame,
-  ): void {
-    if (cluster.identity === "" && state === "ready") target.rivals = [...this.#choice.foreign];
+  #reached(target: Target<Stream>, cluster: ClusterIdentity, { hasReceipts }: StatusFrame): void {
+    this.#legacy.heardAtMs = this.#ports.clock.monotonicMs();
     if (this.#choice.isOwn(cluster)) this.#choice.use((this.#cluster = cluster), hasReceipts);
     this.#confirmIdentity();
     if (target.isConfigured) this.#addresses.confirm();

@@ -45,8 +45,6 @@ export class Target<Stream extends LinkedStream = LinkedStream> {
   /** The cluster and the node that have last answered. A failure leaves them unchanged. */
   cluster: ClusterIdentity | null = null;
   node: NodeId = 0;
-  /** See {@link Vote.rivals}. */
-  rivals: readonly string[] = [];
   /** True if the link leads to the agent's cluster. */
   isOwn = false;
   /** The problem that was last reported. */
@@ -112,11 +110,11 @@ export class Target<Stream extends LinkedStream = LinkedStream> {
 /** Returns one vote per address. An address is absent once it has failed, or has been silent for `silentMs`. */
 export function votesOf(targets: readonly Target[], nowMs: Millis, silentMs: Millis): Vote[] {
   const votes = new Map<string, Vote>();
-  for (const { address, cluster, node, rivals, failures, link } of targets) {
+  for (const { address, cluster, node, failures, link } of targets) {
     const isAbsent = failures > 0 || (link?.silentMs(nowMs) ?? 0) >= silentMs;
     const first = votes.get(address);
     if (first === undefined || (cluster !== null && (first.cluster === null || first.isAbsent)))
-      votes.set(address, { cluster, node, isAbsent, rivals });
+      votes.set(address, { cluster, node, isAbsent });
   }
   return [...votes.values()];
 }

@@ -202,7 +202,6 @@ suite("agent: following the nodes", (test) => {
     for (const node of second) node.kill();
     cluster.pass(20_000);
     form(first, "two");
-    for (const node of first) node.identity = { ...node.identity, replaces: ["one"] };
     for (const node of first) node.isUp = true;
     cluster.pass(AGENT_PATIENCE_MS + 3_000);
 
@@ -252,8 +251,8 @@ suite("agent: following the nodes", (test) => {
   });
 
   for (const [own, other] of [
-    ["one", "one-split1"],
-    ["one-split1", "one"],
+    ["one", "two"],
+    ["two", "one"],
   ] as const) {
     test(`an agent that has missed a split ends in cluster ${own} with its configured nodes, also after a restart`, () => {
       for (let seed = 0; seed < 8; seed += 1) {

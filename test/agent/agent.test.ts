@@ -334,7 +334,7 @@ suite("agent: clusters without an identity", (test) => {
   test("after a split, the agent stays with its cluster if it lists one of its nodes", () => {
     const { cluster, agent, client } = started();
     const leaving = agent.node;
-    leaving.become({ cluster: "one-split1" });
+    leaving.become({ cluster: "two" });
     cluster.pass(1_500);
     client.send("b");
     cluster.pass(10_000);
@@ -348,8 +348,7 @@ suite("agent: clusters without an identity", (test) => {
     const { cluster, agent } = started(undefined, size);
     cluster.pass(1_000);
     const staying = cluster.nodes.filter(({ isConnected }) => !isConnected).slice(further);
-    for (const node of cluster.nodes)
-      if (!staying.includes(node)) node.become({ cluster: "one-split1" });
+    for (const node of cluster.nodes) if (!staying.includes(node)) node.become({ cluster: "two" });
     return { cluster, agent, staying };
   }
 
@@ -377,7 +376,7 @@ suite("agent: clusters without an identity", (test) => {
     const staying = cluster.nodes.filter(({ isConnected }) => isConnected);
     for (const node of cluster.nodes) {
       if (staying.includes(node)) node.kill();
-      else node.become({ cluster: "one-split1" });
+      else node.become({ cluster: "two" });
     }
     cluster.pass(3 * AGENT_PATIENCE_MS);
 
@@ -388,7 +387,7 @@ suite("agent: clusters without an identity", (test) => {
     const { cluster, agent } = started();
     cluster.nodes[0]?.kill();
     for (const node of cluster.nodes.slice(1)) {
-      node.become({ cluster: "one-split1" });
+      node.become({ cluster: "two" });
       cluster.pass(AGENT_PATIENCE_MS + 3_000);
     }
 
@@ -406,7 +405,7 @@ suite("agent: clusters without an identity", (test) => {
   test("the agent follows a split that takes all its nodes, and closes its connections", () => {
     const { cluster, agent, client } = started();
     for (const node of cluster.nodes) {
-      node.become({ cluster: "one-split1" });
+      node.become({ cluster: "two" });
       cluster.pass(1_500);
     }
     const fresh = agent.connect("b");

@@ -171,6 +171,39 @@ suite("agent: changing clusters", (test) => {
     }
   });
 
+  test("a cluster without an identity takes over after five seconds, and only if the agent knows no identity", () => {
+    for (const [own, configured, expected] of [
+      ["", "", 1],
+      ["", A, 0],
+      [A, "", 0],
+    ] as const) {
+      const { cluster, nodes, start } = scene(own, own, own);
+      const agent = start();
+      agent.connect("SUBSCRIBE");
+      cluster.pass(3_000);
+      const addresses = nodes.map(({ address }) => address);
+      agent.core.configure(addresses, false, configured);
+      replace(nodes, "", { name: "two" });
+      cluster.pass(4_500);
+      assert.is(changes(agent), 0);
+
+      cluster.pass(20_000);
+      assert.is(changes(agent), expected);
+    }
+  });
+
+  test("an agent without an identity follows a restore that names its cluster, but no drill", () => {
+    for (const replaces of [["one"], []]) {
+      const { cluster, nodes, start, used } = scene("", "", "");
+      const agent = start();
+      cluster.pass(3_000);
+      replace(nodes, B, { name: "two", replaces });
+      cluster.pass(10_000);
+
+      assert.is(used(agent), replaces.length > 0 ? B : null);
+    }
+  });
+
   test("a restored cluster takes over while old nodes are ready, for good, and gets no old connection", () => {
     const { cluster, nodes, agent, client, start, used } = running(3, { identity: A });
     const successor = nodes.filter((node) => node !== agent.node).slice(0, 1);

@@ -2089,7 +2089,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "an agent ignores that a restore has replaced its cluster [S11]",
     file: "agent/cluster-choice.ts",
-    find: "!isByName && other.replaces.includes(own.identity)",
+    find: "other.replaces.includes(own.identity)",
     replace: "false",
     flags: ["--agents=restore", "--reads=quorum"],
   },
