@@ -1,4 +1,5 @@
 /** The agent: assigns the application's connections to links, and moves them when a node fails. See `README.md`. */
+import type { ClusterName } from "../base/cluster-identity.ts";
 import type { Millis } from "../base/ids.ts";
 import { AGENT_PATIENCE_MS } from "../base/limits.ts";
 import type { Following } from "./address-list.ts";
@@ -166,6 +167,11 @@ export class Agent {
   /** True while the nodes that the agent reaches have no majority. */
   get isInOutage(): boolean {
     return this.#outage.isActive;
+  }
+
+  /** Null until the agent has chosen a cluster. */
+  get cluster(): ClusterName | null {
+    return this.#links.cluster;
   }
 
   get conflict(): Conflict | null {

@@ -2,7 +2,7 @@
  * Keeps links to a few nodes of one cluster. Each agent ranks the addresses at random, and links to the first ones
  * that work, so agents spread over the nodes.
  */
-import type { ClusterIdentity } from "../base/cluster-identity.ts";
+import type { ClusterIdentity, ClusterName } from "../base/cluster-identity.ts";
 import { describeCluster, identitiesOf } from "../base/cluster-identity.ts";
 import type { Millis } from "../base/ids.ts";
 import { AGENT_PATIENCE_MS } from "../base/limits.ts";
@@ -79,6 +79,10 @@ export class Links<Stream extends LinkedStream> {
   get mayMeanOtherCluster(): boolean {
     const { isConfirmed, isIdentityConfirmed } = this.#addresses;
     return this.#choice.own !== null && !(isConfirmed && isIdentityConfirmed);
+  }
+
+  get cluster(): ClusterName | null {
+    return this.#choice.own;
   }
 
   get conflict(): Conflict | null {

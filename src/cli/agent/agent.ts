@@ -22,6 +22,7 @@ import { AGENT_COMMAND, AGENT_READY_WAIT_MS, AGENT_STOP_MS } from "../own-comman
 import { ownDuration, splitOptions, type SplitOptions } from "../own-options.ts";
 import { AgentLog } from "./agent-log.ts";
 import { ApplicationSockets } from "./application-socket.ts";
+import { requireCluster } from "./cluster-check.ts";
 import { entranceOf, refuseRemote, type Entrance } from "./entrance.ts";
 import { checkInstall } from "./install-check.ts";
 import { Listeners } from "./listeners.ts";
@@ -187,8 +188,13 @@ class AgentProcess {
     this.#isLoginChecked = true;
     const parsed = parseEndpoint(this.#node);
     assert(parsed.ok, "the agent uses valid addresses");
+    // A host name or a load balancer may lead this connection to another cluster than the agent's link.
+    const own = this.#agent?.cluster ?? null;
+    const beforeLogin = async (client: NodeClient): Promise<void> => requireCluster(client, own);
     try {
-      (await NodeClient.open({ ...target, ...parsed.endpoint }, LOGIN_CHECK_MS)).close();
+      (
+        await NodeClient.open({ ...target, ...parsed.endpoint, beforeLogin }, LOGIN_CHECK_MS)
+      ).close();
     } catch (thrown) {
       if (!(thrown instanceof NodeUnreachable)) throw thrown;
       if (thrown.codes.length === 0) this.#isLoginChecked = false;

@@ -1,6 +1,7 @@
-/** Finds the cluster that an agent's files name, so that `--ready` can compare it with the one in use. */
+/** Compares the cluster that an agent uses with the one that its files name, or that a connection has reached. */
 import type { IdentityReply } from "../../admin/replies.ts";
 import { IDENTITY } from "../../admin/replies.ts";
+import type { ClusterName } from "../../base/cluster-identity.ts";
 import { describeCluster, IDENTITY_DIGITS, isIdentity } from "../../base/cluster-identity.ts";
 import type { Millis } from "../../base/ids.ts";
 import type { Configuration } from "../../config/configuration.ts";
@@ -39,6 +40,22 @@ export async function clusterProblem(
   const [other] = replies;
   const isListed = replies.some((reply) => reply.identity === used?.identity);
   return other === undefined || isListed ? null : problem(describeCluster(other));
+}
+
+/**
+ * Rejects with {@link NodeUnreachable} unless the connection leads to `own` [S11]. A node of an older release names
+ * no cluster before the login, so it passes if `own` has no identity either.
+ */
+export async function requireCluster(
+  client: Pick<NodeClient, "call">,
+  own: ClusterName | null,
+): Promise<void> {
+  const reached = IDENTITY.decode(await client.call("PAXOS.IDENTITY"));
+  const isOwn =
+    own !== null && own.identity !== ""
+      ? reached?.identity === own.identity
+      : reached === undefined || reached.name === own?.name;
+  if (!isOwn) throw new NodeUnreachable("the node belongs to another cluster");
 }
 
 /** Returns the replies of the nodes that have an identity. No password is sent, because they may be of any cluster. */

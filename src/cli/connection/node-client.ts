@@ -36,6 +36,8 @@ export interface NodeAddress {
   readonly passwordSource?: string;
   /** Omit it for a plaintext connection. */
   readonly tls?: ConnectionOptions | undefined;
+  /** Runs on the connection before the password is sent, and withholds it by rejecting with {@link NodeUnreachable}. */
+  readonly beforeLogin?: (client: NodeClient) => Promise<void>;
 }
 
 /** Moves the first endpoint to the end. A retry needs this, because a node that is cut off or not a member still replies. */
@@ -170,6 +172,7 @@ export class NodeClient {
     const client = new NodeClient(socket, { host, port }, timeoutMs);
     if (password === "" && user === undefined) return client;
     try {
+      await address.beforeLogin?.(client);
       if (
         address.userMayBePassword === true &&
         !isErrorReply(await client.call("AUTH", toBytes(user ?? "")))
