@@ -17,13 +17,17 @@ export interface CancellingLink {
 
 interface Entry {
   readonly ended: EndedStream;
+  /** True once a node has confirmed the first cancellation. */
+  isRepeat: boolean;
   dueMs: Millis;
 }
 
 export class EndedStreams {
-  /** Both are in the order in which their entries become due. An entry stays until a node has confirmed it. */
-  readonly #first = new Set<Entry>();
+  /** An entry is in one of these queues until a node has confirmed it twice. Each is in the order of `dueMs`. */
+  readonly #new = new Set<Entry>();
   readonly #repeated = new Set<Entry>();
+  /** These take turns after the others, because one failed group makes every request fail, while the rest cancel. */
+  readonly #failed = new Set<Entry>();
   readonly #clock: { monotonicMs(): Millis };
   readonly #currentLink: () => CancellingLink | null;
 
@@ -33,45 +37,55 @@ export class EndedStreams {
   }
 
   add(ended: EndedStream): void {
-    if (this.#first.size + this.#repeated.size >= ENDED_STREAMS_MAX) {
-      const entries = this.#repeated.size > 0 ? this.#repeated : this.#first;
-      const [oldest] = entries;
-      if (oldest !== undefined) entries.delete(oldest);
+    if (this.#size >= ENDED_STREAMS_MAX) {
+      const [oldest] = [this.#repeated, this.#failed].find(({ size }) => size > 0) ?? this.#new;
+      if (oldest !== undefined) this.#remove(oldest);
     }
-    this.#first.add({ ended, dueMs: -Infinity });
+    this.#new.add({ ended, isRepeat: false, dueMs: -Infinity });
     this.send();
   }
 
   /** Sends the next streams that are due. Call it regularly: a link that fails never replies. */
   send(): void {
     const link = this.#currentLink();
-    if (this.#first.size + this.#repeated.size === 0 || link?.canCancel !== true) return;
+    if (this.#size === 0 || link?.canCancel !== true) return;
     const nowMs = this.#clock.monotonicMs();
     const batch: Entry[] = [];
-    for (const entries of [this.#first, this.#repeated]) {
+    for (const entries of [this.#new, this.#repeated, this.#failed]) {
       for (const entry of entries) {
         if (entry.dueMs > nowMs || batch.length === CANCEL_STREAMS_MAX) break;
         batch.push(entry);
       }
     }
     if (batch.length === 0) return;
-    const firsts = new Set(batch.filter((entry) => this.#first.has(entry)));
+    // After a change of links, two requests can include one entry. They count as one cancellation.
+    const repeats = new Set(batch.filter(({ isRepeat }) => isRepeat));
     link.cancel(
       batch.map(({ ended }) => ended),
       (isDone) => {
-        if (isDone) this.#confirmed(batch, firsts);
+        for (const entry of batch)
+          if (entry.isRepeat === repeats.has(entry)) this.#answered(entry, isDone);
+        // Only the regular calls retry a failure.
+        if (isDone || this.#new.size > 0) this.send();
       },
     );
   }
 
-  #confirmed(batch: readonly Entry[], firsts: ReadonlySet<Entry>): void {
-    for (const entry of batch) {
-      if (!firsts.has(entry)) this.#repeated.delete(entry);
-      else if (this.#first.delete(entry)) {
-        entry.dueMs = this.#clock.monotonicMs() + REPEAT_MS;
-        this.#repeated.add(entry);
-      }
+  #answered(entry: Entry, isDone: boolean): void {
+    if (!this.#remove(entry)) return;
+    if (!isDone) this.#failed.add(entry);
+    else if (!entry.isRepeat) {
+      entry.isRepeat = true;
+      entry.dueMs = this.#clock.monotonicMs() + REPEAT_MS;
+      this.#repeated.add(entry);
     }
-    this.send();
+  }
+
+  #remove(entry: Entry): boolean {
+    return this.#new.delete(entry) || this.#repeated.delete(entry) || this.#failed.delete(entry);
+  }
+
+  get #size(): number {
+    return this.#new.size + this.#repeated.size + this.#failed.size;
   }
 }

@@ -54,6 +54,24 @@ suite("agent: ended streams", (test) => {
     assert.is(link.batches.join(" "), "1,2 1,2 1,2");
   });
 
+  test("while every request fails, new streams go first and the others take turns", () => {
+    const { world, ended, add } = create();
+    for (let index = 0; index < 2 * CANCEL_STREAMS_MAX; index += 1) add(index);
+    const link = (world.link = new FakeLink());
+    const firsts = (): unknown[] => link.batches.map(([first]) => first);
+    ended.send();
+    link.reply(false);
+    link.reply(false);
+    assert.equal(firsts(), [0, CANCEL_STREAMS_MAX], "a failure is not retried at once");
+
+    for (let tick = 0; tick < 2; tick += 1) {
+      ended.send();
+      link.reply(false);
+    }
+    add(1_000);
+    assert.equal(firsts().slice(2), [0, CANCEL_STREAMS_MAX, 1_000]);
+  });
+
   test("without a link, only the latest streams are kept", () => {
     const { world, ended, add } = create();
     for (let index = 0; index < ENDED_STREAMS_MAX + 3; index += 1) add(index);
