@@ -1,33 +1,58 @@
-/** Cancels the waits that an agent's ended connections may have left behind, see `machine/receipts/ended-streams.ts`. */
+/**
+ * Cancels the waits that an agent's ended connections may have left behind, see `machine/receipts/ended-streams.ts`.
+ *
+ * The request needs no login, so it writes only to a group that has such a wait. Unlike `EveryGroup`, it therefore does
+ * not pause slot moves: while a slot is in transit, the agent must ask again.
+ */
 import type { EndedStream } from "../../base/command-name.ts";
+import { gather } from "../../base/gather.ts";
 import type { Millis } from "../../base/ids.ts";
 import { isError } from "../../base/reply.ts";
 import type { NodeCore } from "../../core/node-core.ts";
+import type { Group } from "../../group/group.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
+import { guarded } from "../../machine/moves/guard.ts";
+import type { Operation } from "../../machine/operation.ts";
 
-/** The request needs no login, and a link has one at a time. This delay limits the work that it can cause. */
+/** A link has one request at a time. This delay limits the work that it can cause. */
 const DELAY_MS: Millis = 10;
 
-/** Calls `done` later, with false if the agent must ask again. Nothing is written unless a group has such a wait. */
+/** Calls `done` later, with false if the agent must ask again. */
 export function cancelWaits(
   core: NodeCore,
   streams: readonly EndedStream[],
   done: (isDone: boolean) => void,
 ): void {
-  const send = (isDryRun: boolean): void => {
-    core.everyGroup.send(
-      { kind: "streams-ended", streams, isDryRun },
-      {
-        resolve: (replies) => {
-          // A group without a leader must not delay the others.
-          if (isDryRun && replies.some((found) => !isError(found) && found !== 0)) send(false);
-          else done(!replies.some(isError));
-        },
-      },
-    );
-  };
   core.scheduler.after(DELAY_MS, () => {
-    if (core.group(0).summary.level < FEATURES.endedStreams) done(true);
-    else send(true);
+    if (core.group(0).summary.level < FEATURES.endedStreams) return done(true);
+    const { groups, routes, outages } = core;
+    const seesEverySlot = !routes.hasMoved || routes.isWhole;
+    const failed = outages.failedGroups();
+    gather<Group, boolean>(
+      groups,
+      // The timeout of a failed group would delay the agent's next streams.
+      (group, resolve) =>
+        failed.has(group.id) ? resolve(false) : cancelIn(group, streams, resolve),
+      (results) => done(seesEverySlot && results.every(Boolean)),
+    );
+  });
+}
+
+/** Fails if the group's slots are no longer those that this node sees now. */
+function cancelIn(
+  group: Group,
+  streams: readonly EndedStream[],
+  done: (isDone: boolean) => void,
+): void {
+  const { version } = group.summary.ownership;
+  const build = (isDryRun: boolean): Operation => {
+    const operation = { kind: "streams-ended", streams, isDryRun } as const;
+    return version === 0 ? operation : guarded(operation, { version });
+  };
+  group.readBehindWrites(build(true), {
+    resolve: (found) => {
+      if (isError(found) || found === 0) done(found === 0);
+      else group.write(build(false), { resolve: (reply) => done(!isError(reply)) });
+    },
   });
 }
