@@ -35,6 +35,8 @@ export interface Scene {
   readonly moves: number;
   /** True if the first node has link revision 2. It accepts every redirect, and does not stop behind a login. */
   readonly startsOnOldNode: boolean;
+  /** True if each later node lacks the feature level of named waits until it has caught up. */
+  readonly lags?: boolean;
 }
 
 /** One execution of a write. Its group finds the receipt of another copy only if both have the same `identity`. */
@@ -52,8 +54,13 @@ const ignore = (): void => undefined;
 const REPLY = Uint8Array.of(1);
 
 class ModelNode {
-  /** The frames that the agent has not received yet. */
-  readonly frames: (OutFrame | TieFrame | { readonly kind: "close" })[] = [];
+  /** The frames that the agent has not received yet. The node catches up when `level` is first in line. */
+  readonly frames: (
+    | OutFrame
+    | TieFrame
+    | { readonly kind: "close" }
+    | { readonly kind: "level" }
+  )[] = [];
   readonly #run: ModelRun;
   readonly #id: number;
   readonly #isOld: boolean;
@@ -68,13 +75,15 @@ class ModelNode {
   #transaction: number[] | null = null;
   #isResumable = true;
   #isClosed = false;
-  /** The writes that are waiting for their group. */
-  #unanswered: CommandFacts[] = [];
+  #isLagging: boolean;
+  /** The writes that are waiting for their group, and a redirect whose reply is queued behind messages. */
+  #unanswered: { readonly facts: CommandFacts; readonly isError: boolean }[] = [];
 
   constructor(run: ModelRun, id: number, isOld: boolean, open: OpenFrame) {
     this.#run = run;
     this.#id = id;
     this.#isOld = isOld;
+    this.#isLagging = run.scene.lags === true && id > 1;
     this.#progress = new run.scene.Progress(open);
     this.#progress.restored("open");
     this.#decided = open.restart;
@@ -95,8 +104,25 @@ class ModelNode {
       progress.delivered(progress.answered);
     } else if (frame.kind === "tie") progress.tied();
     else return;
+    this.#proceed();
+  }
+
+  /** Does nothing unless a wait is held for the level. */
+  catchUp(): void {
+    if (this.#progress.state !== "awaiting-level") return;
+    this.#isLagging = false;
+    this.#progress.caughtUp();
+    this.#proceed();
+  }
+
+  #proceed(): void {
     while (!this.#isClosed && this.#decided < this.#received && this.#step());
-    this.#answerWrites();
+    if (!this.#isAnsweredLate(this.#decided)) this.#answerWrites();
+  }
+
+  /** A lagging node answers a SELECT only after it has seen the wait behind it. */
+  #isAnsweredLate(offset: number): boolean {
+    return this.#isLagging && offset > 0 && this.#run.scene.pipeline.startsWith("SB", offset - 1);
   }
 
   /** Returns false if the next command is held. */
@@ -106,10 +132,11 @@ class ModelNode {
     const decision = this.#progress.decide(facts, {
       isInTurn: this.#unanswered.length === 0,
       hasTransaction: this.#transaction !== null,
-      hasNamedWaits: true,
+      hasNamedWaits: !this.#isLagging,
     });
     if (decision.action === "hold") {
       if (decision.until === "tie") this.frames.push({ kind: "tie", handle: 1, offset });
+      if (decision.until === "level") this.frames.push({ kind: "level" });
       this.#answerWrites();
       return decision.until === "turn";
     }
@@ -156,7 +183,8 @@ class ModelNode {
     } else if (queued !== null) queued.push(offset);
     else {
       isError = !this.#apply(offset, offset, this.#identity(offset, decision), decision);
-      if (letter === "W") return void this.#unanswered.push(facts);
+      if (letter === "W" || this.#isAnsweredLate(offset))
+        return void this.#unanswered.push({ facts, isError });
     }
     this.#answerWrites();
     this.#answer(facts, isError, decision.as === "named-wait");
@@ -195,7 +223,7 @@ class ModelNode {
   }
 
   #answerWrites(): void {
-    for (const facts of this.#unanswered.splice(0)) this.#answer(facts, false);
+    for (const { facts, isError } of this.#unanswered.splice(0)) this.#answer(facts, isError);
   }
 
   #answer(facts: CommandFacts, isError: boolean, wasNamedWait = false): void {
@@ -266,6 +294,7 @@ class ModelRun {
       else if (step === "deliver") this.#deliver(stream);
       else {
         mayClose ||= !stream.isResumable;
+        this.#node?.catchUp();
         stream.move();
       }
     }
@@ -297,6 +326,7 @@ class ModelRun {
     const frame = this.#node?.frames.shift();
     if (frame?.kind === "out") stream.output(frame);
     else if (frame?.kind === "tie") stream.tie(frame.offset);
+    else if (frame?.kind === "level") this.#node?.catchUp();
     else stream.closedByNode({ kind: "close", handle: 1, reason: "ended", error: "" });
   }
 

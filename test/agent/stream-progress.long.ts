@@ -47,6 +47,12 @@ const PLANTED_BUGS = [
     replace: "state.rejection",
   },
   {
+    title: "a wait is held for the feature level before an earlier SELECT is answered",
+    pipeline: "SB",
+    find: "isInTurn ? this.#askLevel() : HOLD.turn",
+    replace: "this.#askLevel()",
+  },
+  {
     title: "a stream moves while its resent commands are refused",
     pipeline: "SW",
     find: "this.#unnamedThrough = Math.max(this.#unnamedThrough, through);",
@@ -89,6 +95,8 @@ function* scenes(): Generator<Omit<Scene, "Progress">> {
     // The manual warns of logins on old nodes. Those outside a transaction are safe if the old node has accepted them.
     if (pipeline.includes("A") && !pipeline.includes("M"))
       yield { pipeline, moves: pipeline.length < 4 || IS_COMPLETE ? 2 : 1, startsOnOldNode: true };
+    if (pipeline.includes("B") && (pipeline.length < 4 || IS_COMPLETE))
+      yield { pipeline, moves: 2, startsOnOldNode: false, lags: true };
   }
 }
 

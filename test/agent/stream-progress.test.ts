@@ -1,4 +1,4 @@
-/** The decisions about a resent wait on a lagging node, which the schedules of `stream-progress.long.ts` leave out. */
+/** The decisions about a resent wait on a lagging node. `stream-progress.long.ts` tries the schedules around them. */
 import * as assert from "uvu/assert";
 import type { CommandFacts } from "../../src/server/streams/stream-progress.ts";
 import { StreamProgress } from "../../src/server/streams/stream-progress.ts";
