@@ -16,6 +16,7 @@
  *
  * - A replayed command only restores the connection, and its reply is dropped.
  * - A resent command with a name runs, and its group returns the receipt of any earlier copy [S1].
+ * - A resent wait that has been undone runs again, or returns UNKNOWN if that is unsafe (`named-waits.ts`).
  * - A resent command without a name runs only if the agent knows that no node has started it [S8].
  *
  * A _redirect_ (a login, SELECT or MULTI) changes the user, database or transaction of the later commands, and a receipt
