@@ -9,6 +9,9 @@ import { Counter, isFailure, isUncertain } from "./ledger.ts";
 /** The options of the tenant that make {@link polling} join a queue. */
 export const NX_WAIT = ["NXWAIT", "200", "NXWAITKEYS", "*polled"];
 
+/** Its grant can end before a move has delivered it. */
+const SHORT_LEASE = "LOCK.ACQUIRE KEY me 100";
+
 /** Pipelines for each kind of command. A new kind does not compile without one. `KEY` becomes an unused key. */
 const SAMPLES: Readonly<Record<MoveKind, readonly string[]>> = {
   plain: ["PING", "SET KEY v PX 100", "DBSIZE", "CLIENT INFO", "NONSENSE"],
@@ -20,7 +23,7 @@ const SAMPLES: Readonly<Record<MoveKind, readonly string[]>> = {
   tied: ["SLOWLOG RESET", "CLIENT UNPAUSE", "MULTI; CLIENT KILL ID 999999; EXEC"],
   pinning: ["MONITOR", "LOCK.SESSION", "CLIENT REPLY ON; SELECT 6"],
   blocking: ["BLMOVE KEY KEY LEFT LEFT 0.05", "LOCK.WATCH KEY 0"],
-  acquiring: ["LOCK.ACQUIRE KEY me 100"],
+  acquiring: [SHORT_LEASE, "LOCK.ACQUIRE KEY me 60000"],
   queueing: ["LOCK.ACQUIRE KEY me 100 WAIT 50"],
 };
 
@@ -48,7 +51,10 @@ function surrounding(app: Application, samples: readonly string[]): Workload {
       // Allowed by reference/errors.md: "The latter applies to PUBLISH, FLUSHALL, administrative commands, commands
       // behind a denied MULTI or SELECT"
       const mayBeUnknown = SAMPLES.unrepeatable.includes(sample) || sample === "MULTI now";
-      if (!mayBeUnknown && app.world.hasNamedWaits && results.some(isUncertain))
+      // Allowed by failover.md: "It returns `UNKNOWN` instead if it has `SEQ`, is a reentrant `LOCK.ACQUIREALL`, or a write
+      // behind it"
+      const certain = sample === SHORT_LEASE ? results.toSpliced(1, 1) : results;
+      if (!mayBeUnknown && app.world.hasNamedWaits && certain.some(isUncertain))
         app.world.disturbed(`${app.name} got ${JSON.stringify(results)} for ${sample}`);
       if (SAMPLES.pinning.includes(sample)) app.closeIn(0);
     },
