@@ -203,6 +203,37 @@ suite("commands on a moved stream", (test) => {
     assert.equal([link.isStreamClosed, node.run("EXISTS k").text], [false, ":0\r\n"]);
   });
 
+  test("[S1] a rejected SELECT or MULTI stops the resent write behind it although messages fill the output", () => {
+    // Both amounts fill the agent's window, and the larger one also pauses the connection's input.
+    for (const [redirect, messages] of [
+      ["SELECT 1", 20],
+      ["MULTI", 20],
+      ["SELECT 1", 80],
+    ] as const) {
+      const node = new TestNode();
+      const first = node.run("HELLO 3", "SUBSCRIBE c");
+      const link = new TestLink(node);
+      const data = link.data(redirect, "INCR k");
+      const history = { tiedThrough: 0, waitedMs: 0, attempt: 1, noBarrierThrough: 0 };
+      node.run("ACL SETUSER default -select -multi");
+      link.send(
+        { kind: "revision", latest: LATEST_REVISION },
+        { ...first.resumed(data.bytes.length), history },
+      );
+      for (let count = 0; count < messages; count += 1) node.run(`PUBLISH c ${"x".repeat(25_000)}`);
+      link.send(data);
+      assert.not.match(link.text, "NOPERM", "the output is full");
+
+      // The loop also visits the frames that each credit releases.
+      for (const frame of link.frames) {
+        if (frame.kind === "out" || frame.kind === "part")
+          link.send({ kind: "credit", handle: 1, bytes: frame.bytes.length });
+      }
+      assert.match(link.text.slice(-500), /x\r\n-NOPERM.*\r\n-UNKNOWN.*\r\n$/, redirect);
+      assert.equal([link.isStreamClosed, node.run("EXISTS k").text], [false, ":0\r\n"], redirect);
+    }
+  });
+
   test("[S1] new commands behind a rejected MULTI wait, because the next node could queue them", () => {
     const link = resend(new TestNode(), [""]);
     link.send(link.data("MULTI now", "INCR k"));

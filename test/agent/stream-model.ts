@@ -76,7 +76,7 @@ class ModelNode {
   #isResumable = true;
   #isClosed = false;
   #isLagging: boolean;
-  /** The writes that are waiting for their group, and a redirect whose reply is queued behind messages. */
+  /** The writes that are waiting for their group, and a redirect that is answered late. */
   #unanswered: { readonly facts: CommandFacts; readonly isError: boolean }[] = [];
 
   constructor(run: ModelRun, id: number, isOld: boolean, open: OpenFrame) {

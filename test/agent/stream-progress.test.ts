@@ -9,7 +9,7 @@ const ACQUIRE: CommandFacts = { offset: 2, kind: "acquiring", redirect: "none", 
 
 const LAGGING = { isInTurn: true, hasTransaction: false, hasNamedWaits: false };
 
-/** Resends both commands. The wait arrives while the reply to SELECT is queued behind messages. */
+/** Resends both commands. The wait arrives before the reply to SELECT, which no real connection allows. */
 function resend(reply: { readonly isError: boolean }): StreamProgress {
   const history = { tiedThrough: 0, waitedMs: 0, attempt: 1, noBarrierThrough: 0 };
   const progress = new StreamProgress({ restart: 0, answered: 0, resentThrough: 2, history });

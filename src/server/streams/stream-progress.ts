@@ -355,7 +355,8 @@ export class StreamProgress {
   /** [S1] Another node may accept the redirect, and run the later commands in another database or under other names. */
   #rejected(offset: number): "continue" | "close" {
     const { kind } = this.#state;
-    // A login runs alone, and MULTI and SELECT are answered at once unless messages fill the output.
+    // No later command has started: a login runs alone, and MULTI and SELECT start with an empty reply queue, which
+    // messages bypass. Closing only limits the damage if that ever changes.
     if (this.#decided > offset) return "close";
     if (kind === "refusing") this.#refuse(offset, offset);
     else if (kind !== "open") return "continue";
