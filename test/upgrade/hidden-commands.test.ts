@@ -207,8 +207,14 @@ function pinsEverything(test: Test, encoding: "json" | "binary"): void {
       each.kind === "guard" ? [each.operation.kind] : [],
     );
 
+    // An operation of a later level has no JSON form.
+    const isEncodable = (operation: Operation): boolean =>
+      encoding === "binary" || levelOf(operation) <= BINARY_LEVEL;
+
     assert.equal(
-      kindsWhere(needsGuard).filter((kind) => !inside.includes(kind)),
+      kindsWhere((operation) => needsGuard(operation) && isEncodable(operation)).filter(
+        (kind) => !inside.includes(kind),
+      ),
       [],
       ADVICE,
     );

@@ -351,6 +351,21 @@ function lostSessions(log: Recorder): void {
   log.run(guarded(attach, { version: 1 }));
 }
 
+function endedStreams(log: Recorder): void {
+  const streams = [{ stream: "s".repeat(16), answered: 40, attempt: 3 }];
+  move(log, slotOf("elsewhere"));
+  log.run(guarded({ kind: "streams-ended", streams, isDryRun: false }, { version: 1 }));
+}
+
+/** The third vote stores the number of votes, and the second release ends the lock in another group. */
+function firstVote(log: Recorder): void {
+  const ports = [DATABASES, DATABASES + 1, DATABASES + 2];
+  for (const db of ports) log.run({ ...lock("vote", "holder", 10_000), db });
+  log.run(asking("vote", "waiter", { ...WAIT, ...asker(1) }));
+  move(log, slotOf("vote"));
+  for (const db of ports) log.run({ kind: "delete", db, keys: ["vote"] }, 1);
+}
+
 function memoryLimit(log: Recorder): void {
   log.run(changeMapOperation({ kind: "memory", bytes: 50_000_000 }));
   log.run(READ_MAP);
@@ -642,4 +657,6 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "places", level: 10, run: places },
   { name: "replica-checks", level: 11, run: replicaChecks },
   { name: "leased-hashes", level: 13, run: leasedHashes },
+  { name: "ended-streams", level: 17, run: endedStreams },
+  { name: "first-vote", level: 17, run: firstVote },
 ];
