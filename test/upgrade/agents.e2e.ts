@@ -1,4 +1,4 @@
-/** Agents and connectors of this build and of 0.12.0 work with the nodes of both, and move between them. */
+/** Agents and connectors of this build and of an earlier release work with the nodes of both, and move between them. */
 // runner: online (installs the packages of an earlier release)
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
@@ -8,7 +8,7 @@ import { withAgents } from "../support/agent-process.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { suite } from "../support/suite.ts";
 import { until } from "../support/until.ts";
-import { RELEASE_0_12, releasedBuild, unavailable } from "./released-build.ts";
+import { RELEASE_0_12, RELEASE_0_13, releasedBuild, unavailable } from "./released-build.ts";
 
 const THIS_BUILD = new URL("../../", import.meta.url);
 
@@ -81,55 +81,59 @@ class Application {
 suite(
   "upgrade/agents",
   (test) => {
-    test("old and new agents and connectors notice nothing of a rolling upgrade", async () => {
-      const root = await releasedBuild(RELEASE_0_12.commit);
-      const released = (await import(new URL("dist/client/index.js", root).href)) as typeof current;
-      await withPaxlockCluster({ root }, async (cluster) => {
-        const nodes = cluster.ids.map((id) => `127.0.0.1:${cluster.clientPort(id)}`);
-        await withAgents([{ nodes, root }, { nodes }], async (agents) => {
-          const applications = [
-            ...agents.map(({ port }) => new Redis({ host: "127.0.0.1", port, db: 3 })),
-            ...[released, current].map(
-              (build) => new Redis({ Connector: build.agentConnector(nodes), db: 3 }),
-            ),
-          ].map(
-            (redis, index) =>
-              new Application(
-                `${index % 2 === 0 ? "old" : "new"} ${index < 2 ? "agent" : "connector"}`,
-                redis,
+    for (const release of [RELEASE_0_12, RELEASE_0_13]) {
+      test(`old and new agents and connectors notice nothing of a rolling upgrade from ${release.version}`, async () => {
+        const root = await releasedBuild(release.commit);
+        const released = (await import(
+          new URL("dist/client/index.js", root).href
+        )) as typeof current;
+        await withPaxlockCluster({ root }, async (cluster) => {
+          const nodes = cluster.ids.map((id) => `127.0.0.1:${cluster.clientPort(id)}`);
+          await withAgents([{ nodes, root }, { nodes }], async (agents) => {
+            const applications = [
+              ...agents.map(({ port }) => new Redis({ host: "127.0.0.1", port, db: 3 })),
+              ...[released, current].map(
+                (build) => new Redis({ Connector: build.agentConnector(nodes), db: 3 }),
               ),
-          );
-          const check = async (work: Promise<unknown>): Promise<void> => {
-            await Promise.all(applications.map(async (each) => each.countDuring(work)));
-            for (const each of applications) await each.wait();
-          };
-          const restartAll = async (): Promise<void> => {
-            for (const id of cluster.ids)
-              await check(
-                cluster
-                  .node(id)
-                  .restart(THIS_BUILD)
-                  .then(async () => Promise.all([cluster.untilWell(), sleep(RELINK_MS)])),
-              );
-          };
-          try {
-            await check(Promise.resolve());
-            await restartAll();
-            await check(
-              until(
-                "the feature level has risen",
-                async () =>
-                  ((await cluster.status(1))?.groups[0]?.featureLevel ?? 0) >
-                  RELEASE_0_12.featureLevel,
-              ),
+            ].map(
+              (redis, index) =>
+                new Application(
+                  `${index % 2 === 0 ? "old" : "new"} ${index < 2 ? "agent" : "connector"}`,
+                  redis,
+                ),
             );
-            await restartAll();
-          } finally {
-            for (const each of applications) each.close();
-          }
+            const check = async (work: Promise<unknown>): Promise<void> => {
+              await Promise.all(applications.map(async (each) => each.countDuring(work)));
+              for (const each of applications) await each.wait();
+            };
+            const restartAll = async (): Promise<void> => {
+              for (const id of cluster.ids)
+                await check(
+                  cluster
+                    .node(id)
+                    .restart(THIS_BUILD)
+                    .then(async () => Promise.all([cluster.untilWell(), sleep(RELINK_MS)])),
+                );
+            };
+            try {
+              await check(Promise.resolve());
+              await restartAll();
+              await check(
+                until(
+                  "the feature level has risen",
+                  async () =>
+                    ((await cluster.status(1))?.groups[0]?.featureLevel ?? 0) >
+                    release.featureLevel,
+                ),
+              );
+              await restartAll();
+            } finally {
+              for (const each of applications) each.close();
+            }
+          });
         });
       });
-    });
+    }
   },
   { timeoutMs: 240_000, unavailable: unavailable(RELEASE_0_12.commit) },
 );
