@@ -5,10 +5,18 @@ import { createClient } from "redis";
 import { withRedisServer } from "../support/redis-server.ts";
 import { withAgentTestbed } from "./node-failures.ts";
 
-const OUTAGE_MS = 8_000;
+export interface Plan {
+  readonly outageMs: number;
+  /** When each client releases its lock. Without a connection, node-redis keeps a request for only five seconds. */
+  readonly releaseAtMs: Readonly<Record<string, number>>;
+  /** Makes it an error if ioredis keeps its connection. */
+  readonly mustReconnect?: boolean;
+}
 
-/** When each client releases its lock. Without a connection, node-redis keeps a request for only five seconds. */
-const RELEASE_AT_MS = { "ioredis, early": 500, "ioredis, late": 6_000, "node-redis": 7_500 };
+const SHORT_OUTAGE: Plan = {
+  outageMs: 8_000,
+  releaseAtMs: { "ioredis, early": 500, "ioredis, late": 6_000, "node-redis": 7_500 },
+};
 
 const CHECK_AT_MS = 6_000;
 
@@ -19,15 +27,15 @@ export interface Outcome {
   readonly heldLocks: readonly string[];
 }
 
-export async function stopRedis(): Promise<Outcome> {
+export async function stopRedis(plan = SHORT_OUTAGE): Promise<Outcome> {
   return withRedisServer({ args: ["--appendonly", "yes"] }, async (redis) =>
-    observe(redis.port, async (during) => redis.whileStopped(during)),
+    observe(redis.port, plan, async (during) => redis.whileStopped(during)),
   );
 }
 
-export async function loseMajority(): Promise<Outcome> {
+export async function loseMajority(plan = SHORT_OUTAGE): Promise<Outcome> {
   return withAgentTestbed(async ({ cluster, agent }) =>
-    observe(agent.port, async (during) => {
+    observe(agent.port, plan, async (during) => {
       const nodes = [1, 2].map((id) => cluster.node(id));
       await Promise.all(nodes.map(async (node) => node.freeze()));
       await during();
@@ -38,6 +46,7 @@ export async function loseMajority(): Promise<Outcome> {
 
 async function observe(
   port: number,
+  { outageMs, releaseAtMs, mustReconnect = false }: Plan,
   withOutage: (during: () => Promise<void>) => Promise<void>,
 ): Promise<Outcome> {
   const url = `redis://127.0.0.1:${port}`;
@@ -45,8 +54,10 @@ async function observe(
   const connect = (): Redis => new Redis(url).on("error", ignore);
   const [holder, monitor] = [connect(), connect()];
   const nodeRedis = await createClient({ url }).on("error", ignore).connect();
-  const keys = Object.keys(RELEASE_AT_MS);
+  const keys = Object.keys(releaseAtMs);
   const [passedChecks, errors]: [string[], string[]] = [[], []];
+  let closings = 0;
+  holder.on("close", () => (closings += 1));
   const requests: Promise<unknown>[] = [];
   const sendAt = (ms: number, send: () => Promise<unknown>): void =>
     void requests.push(
@@ -59,16 +70,17 @@ async function observe(
     if ((await monitor.exists(keys)) !== keys.length) errors.push("a lock was not granted");
     await withOutage(async () => {
       let isOver = false;
-      for (const [key, ms] of Object.entries(RELEASE_AT_MS))
+      for (const [key, ms] of Object.entries(releaseAtMs))
         sendAt(ms, async () => (key === "node-redis" ? nodeRedis.del(key) : holder.del(key)));
       for (const check of ["PING", "INFO"])
         sendAt(CHECK_AT_MS, async () =>
           monitor.call(check).then(() => isOver || passedChecks.push(check)),
         );
-      await sleep(OUTAGE_MS);
+      await sleep(outageMs);
       isOver = true;
     });
     await Promise.all(requests);
+    if (mustReconnect && closings === 0) errors.push("ioredis has kept its connection");
     const values = await holder.mget(keys);
     return { passedChecks, errors, heldLocks: keys.filter((_, index) => values[index] !== null) };
   } finally {
