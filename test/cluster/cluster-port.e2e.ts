@@ -25,7 +25,9 @@ async function masters(cluster: PaxlockCluster, ids: readonly number[]): Promise
     const client = await RespClient.connect({ port });
     for (;;) {
       const slots = (await client.call("CLUSTER", "SLOTS")) as [number, number, [string, number]][];
-      if (slots.length === ids.length) {
+      // While the first node is not ready, the last one has two ranges.
+      const ports = new Set(slots.map(([, , node]) => node[1]));
+      if (slots.length === ids.length && ports.size === ids.length && ports.has(port)) {
         const [first = 0, last = 0] = slots.find(([, , node]) => node[1] === port) ?? [];
         const isOwn = (name: string): boolean => hashSlot(name) >= first && hashSlot(name) <= last;
         return { client, port, own: (names) => names.filter(isOwn).sort() };
