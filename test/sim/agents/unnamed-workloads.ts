@@ -4,7 +4,7 @@ import { BATCH, CALL } from "../script-engine.ts";
 import type { Application, Workload } from "./application.ts";
 import { expect, readAll } from "./checks.ts";
 import type { Command } from "./connection.ts";
-import { Counter, isFailure } from "./ledger.ts";
+import { Counter, isFailure, isUncertain } from "./ledger.ts";
 
 /** Sends batches that the router splits by group, as it does with Redisson's renewals. */
 function renewing(app: Application): Workload {
@@ -65,10 +65,11 @@ function mixing(app: Application): Workload {
     isPinned: true,
     *round() {
       const key = `{b}${app.unique()}`;
+      const shortLease: Command = ["LOCK.ACQUIRE", key, "me", "100"];
       const command = app.random.pick([
         ["LOCK.ACQUIRE", key, "me", "0", "BIND"],
         ["LOCK.ACQUIRE", key, "me", "100", "WAIT", "50", "ASYNC"],
-        ["LOCK.ACQUIRE", key, "me", "100"],
+        shortLease,
         ["LOCK.TICKET", "0-999999"],
         ["LOCK.CANCEL", "0-999999"],
         ["LOCK.SESSION"],
@@ -82,8 +83,11 @@ function mixing(app: Application): Workload {
       const [before, result, after] = yield [increment, command, increment];
       counter.incremented(before);
       counter.incremented(after);
+      // Allowed by failover.md: "It returns `UNKNOWN` instead if it has `SEQ`, is a reentrant `LOCK.ACQUIREALL`, or a write
+      // behind it"
+      const hasEnded = command === shortLease && isUncertain(result);
       // Allowed by failover.md: "An unanswered PUBLISH returns UNKNOWN."
-      if (result !== undefined && isErrorReply(result) && command[0] !== "PUBLISH")
+      if (result !== undefined && isErrorReply(result) && command[0] !== "PUBLISH" && !hasEnded)
         app.world.disturbed(`${app.name} got ${result.text} for ${command[0]}`);
       app.closeIn(0);
     },
