@@ -1215,7 +1215,7 @@ export const ANONYMOUS_HEAP_PARTS = 16;
 
 /**
  * Heap that a node needs for each connection or link that has not logged in. Beyond that number, a new connection
- * replaces the oldest of them, as at `maxclients`.
+ * replaces the oldest of them, as at `maxclients`. Each TLS port allows as many unfinished handshakes.
  *
  * Each takes about 8 KB without its buffers, so together they take at most an eighth of the heap.
  */

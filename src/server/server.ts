@@ -40,6 +40,7 @@ import * as errors from "./error-replies.ts";
 import { Evacuation } from "./evacuation.ts";
 import { Intake } from "./intake.ts";
 import { listenOn } from "./listen.ts";
+import { limitHandshakes } from "./pending-handshakes.ts";
 import { MasterNames } from "./master-names.ts";
 import { Monitors } from "./monitors.ts";
 import { PubSub } from "./pubsub.ts";
@@ -295,7 +296,10 @@ export class Server {
         const accept = (socket: Socket): void => {
           this.accept(socket, kind);
         };
-        const listener = tls === null ? createServer(SOCKETS, accept) : tlsListener(tls, accept);
+        const listener =
+          tls === null
+            ? createServer(SOCKETS, accept)
+            : tlsListener(tls, this.#anonymousClientsMax, accept);
         const place = { port: bound[0]?.port ?? port, host: address };
         const info = await listenOn(listener, place, () => {
           this.counters.connectionsRejected += 1;
@@ -737,12 +741,17 @@ function receivesUnasked({ session }: Connection): boolean {
   return isSubscriber(session) || session.tracking !== null || session.isMonitor || session.blocked;
 }
 
-function tlsListener(tls: ClientTls, accept: (socket: Socket) => void): NetServer {
+function tlsListener(
+  tls: ClientTls,
+  handshakesMax: number,
+  accept: (socket: Socket) => void,
+): NetServer {
   const options = { ...SOCKETS, ...listenerOptions(tls) };
   const listener = createTlsServer(options, (socket) => {
     if (!socket.destroyed) accept(socket);
   });
   secureListener(listener, tls);
+  limitHandshakes(listener, handshakesMax);
   return listener;
 }
 
