@@ -1990,7 +1990,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/receipts/named-waits.ts",
     find: "if (attempt <= found.wait.attempt)",
     replace: "if (false)",
-    known: "mutant-5",
+    known: "moving-69",
     flags: AGENTS,
   },
   {
@@ -2006,6 +2006,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "router/wait-undo.ts",
     find: "{ prepare, done }",
     replace: "{ done }",
+    known: "moving-92",
     flags: ["--agents=rolling"],
   },
   {
