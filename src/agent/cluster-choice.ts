@@ -2,7 +2,7 @@
 import type { ClusterIdentity, ClusterName } from "../base/cluster-identity.ts";
 import type { NodeId } from "../base/ids.ts";
 
-/** What one listed address has last answered. It is *absent* if it now fails or is silent. */
+/** The latest reply from one listed address. The address is *absent* if it now fails or is silent. */
 export interface Vote {
   readonly cluster: ClusterIdentity | null;
   readonly node: NodeId;

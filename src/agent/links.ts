@@ -45,7 +45,7 @@ export class Links<Stream extends LinkedStream> {
   readonly #addresses: AddressList;
   readonly #choice: ClusterChoice;
   readonly #legacy: LegacyChoice;
-  /** What a node of the agent's cluster has last said about it. Null until one has answered. */
+  /** The latest description of the agent's cluster from one of its nodes. Null until a node has replied. */
   #cluster: ClusterIdentity | null = null;
   #reportedConflict: string | null = null;
   /** In the order of preference. */

@@ -1,4 +1,4 @@
-/** What a node says about its cluster, so that an agent can tell it from all others. */
+/** A node's description of its cluster, by which an agent distinguishes that cluster from all others. */
 import type { NodeId } from "./ids.ts";
 
 export interface ClusterName {

@@ -1,4 +1,4 @@
-/** What every fuzz target exports, and the helpers for its inputs. `README.md` describes the fuzzer. */
+/** The interface of a fuzz target, and the helpers for its inputs. `README.md` describes the fuzzer. */
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { released } from "../support/golden.ts";

@@ -28,7 +28,7 @@ import type { OpenFrame } from "../../agent/frames.ts";
 import { assert } from "../../base/assert.ts";
 import type { MoveKind } from "../../commands/traits.ts";
 
-/** What the decision about a command depends on. */
+/** The properties of a command that decide whether it runs. */
 export interface CommandFacts {
   readonly offset: number;
   readonly kind: MoveKind;
