@@ -1,6 +1,6 @@
 /**
  * Compares a replica's cost of `SET … XX PX` as a parsed operation, which the log uses, and as a verbatim command. See
- * design note 16 in `src/README.md`.
+ * "Most commands are logged verbatim" in `src/commands/README.md`.
  *
  * `node --import tsx bench/micro/as-sent.ts`. Each entry has 50 commands, on 20,000 held locks.
  */
