@@ -7,6 +7,7 @@ import type { Operation } from "../../src/machine/operation.ts";
 import { isWrite } from "../../src/machine/operations/table.ts";
 import { NEAR_FOR_MS } from "../../src/paxos/shared-votes.ts";
 import { Lane } from "../../src/router/lane.ts";
+import { READ_VERSION, versionOf } from "../../src/router/lock-version.ts";
 import { pttl } from "../machine/machine-fixture.ts";
 import { suite } from "../support/suite.ts";
 import type { ClusterOptions } from "./cluster-world.ts";
@@ -248,13 +249,20 @@ suite("replica/early-answers", (test) => {
     assert.equal([read.replies, write.replies], [[null], [OK]]);
   });
 
-  test("an early answer passes no write, and no read of the node itself", () => {
+  test("an early answer passes no write, and no read of a key by the node itself", () => {
     const { trips, two } = start();
     two.read(0, get("a"));
     assert.is(trips(connect(two)(setNx("a", "owner"))), 2);
     // Only the leader answers a write without keys.
     connect(two)(NO_OP);
     assert.is(trips(connect(two)(setNx("b", "owner"))), 2);
+  });
+
+  test("a check of the leader delays no early answer", () => {
+    const { world, trips, two } = start();
+    const check = two.read(0, READ_VERSION);
+    assert.is(trips(connect(two)(setNx("a", "owner"))), 1);
+    assert.is.not(versionOf(world.answered(check)), null);
   });
 
   test("a read that an early answer has passed is repeated at the next leader", () => {
