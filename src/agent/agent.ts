@@ -4,6 +4,7 @@ import type { Millis } from "../base/ids.ts";
 import { AGENT_PATIENCE_MS } from "../base/limits.ts";
 import type { Following } from "./address-list.ts";
 import { AddressList } from "./address-list.ts";
+import { firstPlausible } from "./distance.ts";
 import { EndedStreams } from "./ended-streams.ts";
 import type { Login } from "./frames.ts";
 import { LATE_MS } from "./frames.ts";
@@ -14,6 +15,7 @@ import { endWaits, Outage, stalledStreams } from "./outage.ts";
 import type { AgentPorts, Conflict, Pipe, PipeEvents } from "./ports.ts";
 import { Relay } from "./relay.ts";
 import { Reporter } from "./reporter.ts";
+import { Return } from "./return.ts";
 import type { SelfReport } from "./self-report.ts";
 import type { StreamOwner } from "./stream.ts";
 import { Stream } from "./stream.ts";
@@ -36,9 +38,6 @@ const UNREADY_WAIT_MS: Millis = 2_500;
 /** A new cluster needs a moment to reach its feature level. A relayed connection would stay unprotected for good. */
 const RELAY_WAIT_MS: Millis = 1_000;
 
-/** The agent returns to a node that it prefers once that has worked for a random time in this range. */
-const RETURN_MS = { min: 10_000, max: 60_000 };
-
 /** Passes the events of a connection to its stream, or later to its relay. */
 interface Connection {
   readonly pipe: Pipe;
@@ -53,6 +52,7 @@ export class Agent {
   #login: Login | null;
   readonly #judge = new Judge();
   readonly #outage = new Outage();
+  readonly #return = new Return<Link<Stream>>(() => this.#ports.random());
   readonly #reporter: Reporter;
   readonly #ended: EndedStreams;
   readonly #streamOwner: StreamOwner;
@@ -68,11 +68,8 @@ export class Agent {
   #current: Link<Stream> | null = null;
   /** Why the agent has no current link, and since when. */
   #vacancy: { readonly from: string | null; readonly reason: string; readonly sinceMs: Millis };
-  #hasAttached = false;
   /** Since when a link in use has been late or in trouble. */
   #lateSinceMs: Millis | null = null;
-  /** A link that the agent prefers to the current one, and when it will be used if it keeps working. */
-  #return: { readonly link: Link<Stream>; readonly atMs: Millis } | null = null;
   /** The node to which new connections are relayed, and since when one has been available. */
   #relay: { readonly address: string; readonly sinceMs: Millis } | null = null;
   #isRelaying = false;
@@ -243,7 +240,7 @@ export class Agent {
   #needsLink(stream: Stream): void {
     if (this.#homeless.has(stream)) return;
     if (this.#current !== null) {
-      this.#hasAttached = true;
+      this.#return.hasStreams = true;
       stream.continueOn(this.#current);
     } else if (this.#isRelaying && this.#relay !== null && stream.isNew) {
       this.#startRelay(stream, this.#relay.address);
@@ -408,8 +405,9 @@ export class Agent {
     if (this.#current !== null || this.#isStopped || this.#outage.isActive) return;
     const open = this.#targetsOfMoves(nowMs);
     const acceptsUnready = nowMs - this.#vacancy.sinceMs >= UNREADY_WAIT_MS;
+    const working = open.filter((one) => this.#judge.works(one, nowMs));
     const link =
-      open.find((one) => this.#judge.works(one, nowMs)) ??
+      firstPlausible(working, Math.min(...working.map(({ distance }) => distance.ms))) ??
       open.find((one) => this.#judge.responds(one, nowMs)) ??
       open.find((one) => one.canServe(nowMs) && (acceptsUnready || one.status?.state === "ready"));
     if (link !== undefined) return this.#use(link);
@@ -439,18 +437,13 @@ export class Agent {
 
   #considerReturn(nowMs: Millis): void {
     const current = this.#current;
-    const link = this.#links.open().find((one) => one === current || this.#judge.works(one, nowMs));
-    if (current === null || link === undefined || link === current) {
-      this.#return = null;
-      return;
-    }
-    if (this.#return?.link !== link) {
-      const delayMs = RETURN_MS.min + this.#ports.random() * (RETURN_MS.max - RETURN_MS.min);
-      this.#return = { link, atMs: this.#hasAttached ? nowMs + delayMs : nowMs };
-    }
-    if (nowMs < this.#return.atMs) return;
-    this.#vacate("agents spread over the nodes");
-    this.#use(link);
+    const working = this.#links
+      .open()
+      .filter((link) => link === current || this.#judge.works(link, nowMs));
+    const move = this.#return.due(current, working, nowMs);
+    if (current === null || move === null) return;
+    this.#vacate(move.reason);
+    this.#use(move.link);
     for (const stream of [...current.streams.values()]) stream.leaveIfIdle();
   }
 

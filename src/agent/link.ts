@@ -4,6 +4,7 @@ import type { ClusterIdentity } from "../base/cluster-identity.ts";
 import { withoutIdentity } from "../base/cluster-identity.ts";
 import type { EndedStream } from "../base/command-name.ts";
 import type { Millis, WallMillis } from "../base/ids.ts";
+import { Distance } from "./distance.ts";
 import type { AgentFrame, CloseFrame, NodesFrame, OutFrame, StatusFrame } from "./frames.ts";
 import {
   decodeNodeFrame,
@@ -68,6 +69,7 @@ export class Link<Stream extends LinkedStream> {
   heardAtMs: Millis;
   /** An estimate that ignores delays, because those of a busy node would make the agent too patient. */
   roundTripMs: Millis = 0;
+  readonly distance: Distance;
   /** When the node should have worked through the bursts of input that it has reported. */
   busyUntilMs: Millis = -Infinity;
   #acceptedAtMs: Millis = Infinity;
@@ -96,6 +98,7 @@ export class Link<Stream extends LinkedStream> {
     this.#owner = owner;
     this.heardAtMs = ports.clock.monotonicMs();
     this.#pace = new ProbePace(this.heardAtMs);
+    this.distance = new Distance(this.heardAtMs);
     this.#pipe = ports.dial(address, {
       data: (bytes) => this.#received(bytes),
       drained: () => undefined,
@@ -130,6 +133,11 @@ export class Link<Stream extends LinkedStream> {
   /** True while the node may lack messages that a subscriber of another node still needs. It keeps them from its first link on. */
   isYoung(nowMs: Millis): boolean {
     return nowMs - this.#acceptedAtMs < YOUNG_MS;
+  }
+
+  /** True while the link needs frequent probes to measure its distance. */
+  get isMeasuring(): boolean {
+    return !this.distance.isMeasured && this.status?.state === "ready";
   }
 
   get isLeaderless(): boolean {
@@ -200,8 +208,11 @@ export class Link<Stream extends LinkedStream> {
   probe(nowMs: Millis, urgentMs: Millis | null): void {
     const pace = this.#pace;
     if (pace.isProbeOpen || this.#isClosed) return;
-    if (nowMs - pace.probedAtMs < (urgentMs ?? Infinity) && !pace.isDue(nowMs)) return;
+    const isDue = pace.isDue(nowMs) || (this.isMeasuring && this.distance.needsProbe(nowMs));
+    if (nowMs - pace.probedAtMs < (urgentMs ?? Infinity) && !isDue) return;
     pace.probed(nowMs);
+    // The agent's work since `nowMs` is no part of the distance.
+    this.distance.probed(this.#ports.clock.monotonicMs());
     const isUrgent = urgentMs !== null || pace.isWatched;
     writeFrame(this.#writer, { kind: "probe", isUrgent });
     this.flush();
@@ -318,6 +329,7 @@ export class Link<Stream extends LinkedStream> {
     }
     if (status.isReply && this.#pace.isProbeOpen) {
       this.#pace.isProbeOpen = false;
+      this.distance.answered(this.heardAtMs, status.state === "ready");
       // The first sample includes the handshakes of TCP and TLS. Later ones correct it.
       const sampleMs = this.heardAtMs - this.probedAtMs;
       const isLower = previous === null || sampleMs < this.roundTripMs;

@@ -1,7 +1,4 @@
-/**
- * Keeps links to a few nodes of one cluster. Each agent ranks the addresses at random, and links to the first ones
- * that work, so agents spread over the nodes.
- */
+/** Keeps links to a few nodes of one cluster: to the first addresses that work, in the order of `preference.ts`. */
 import type { ClusterIdentity, ClusterName } from "../base/cluster-identity.ts";
 import { describeCluster, identitiesOf } from "../base/cluster-identity.ts";
 import type { Millis } from "../base/ids.ts";
@@ -10,16 +7,18 @@ import type { AddressList } from "./address-list.ts";
 import type { Vote } from "./cluster-choice.ts";
 import { ClusterChoice } from "./cluster-choice.ts";
 import { conflictOf } from "./conflict.ts";
+import { isClearlyNearer } from "./distance.ts";
 import type { StatusFrame } from "./frames.ts";
 import { isConfiguredForOther, isLegacy, LegacyChoice } from "./legacy-choice.ts";
 import type { LinkedStream } from "./link.ts";
 import { Link } from "./link.ts";
 import type { AgentPorts, Conflict } from "./ports.ts";
+import { inOrderOfPreference, LINKS_WANTED } from "./preference.ts";
 import type { Target } from "./target.ts";
 import { arrangeTargets, markDuplicates, TIERS, votesOf } from "./target.ts";
 
-/** One link is in use. The others are ready, because a TLS handshake during a failover would cost the nodes too much. */
-const LINKS_WANTED = 3;
+/** The search for a nearer node dials this many addresses at a time. */
+const SEARCH_DIALS_MAX = 2;
 
 /** A link that has not answered for this long no longer counts towards {@link LINKS_WANTED}. */
 const DOUBT_MS: Millis = 1_000;
@@ -146,6 +145,8 @@ export class Links<Stream extends LinkedStream> {
     this.#learn();
     this.#reportConflict();
     this.#retireUnlisted(nowMs);
+    if (this.#targets.filter((target) => target.updateDistance(nowMs)).length > 0)
+      this.#targets = inOrderOfPreference(this.#targets);
     markDuplicates(this.#targets, (target) => this.#isInUse(target));
     const hasNode = this.#owner.current() !== null;
     const targets = this.#targets;
@@ -160,7 +161,7 @@ export class Links<Stream extends LinkedStream> {
         nowMs,
       );
     }
-    if (targets.some(({ hasParked }) => hasParked)) return false;
+    if (targets.some(({ hasParked, link }) => hasParked || link?.isMeasuring)) return false;
     return (
       hasNode ||
       targets.every(({ link, isOlderRelease }) => isOlderRelease || link?.isAnswered === true)
@@ -210,9 +211,22 @@ export class Links<Stream extends LinkedStream> {
     }
   }
 
-  /** Links to the first of the targets that lead to different working nodes. */
+  /** Returns the targets that need a link to measure their distance. There are none if no node could be clearly nearer. */
+  #searched(nowMs: Millis): Target[] {
+    if (this.#owner.current()?.distance.isMeasured !== true) return [];
+    const preferred = this.#targets.filter(({ tier }) => tier === this.#targets[0]?.tier);
+    const isNear = (target: Target): boolean =>
+      this.#works(target, nowMs) && !isClearlyNearer(0, target.link?.distance.ms ?? Infinity);
+    const isOver = preferred.some(isNear);
+    return preferred.filter(
+      (target) => target.lacksDistance(nowMs) && (!isOver || target.link?.isMeasuring),
+    );
+  }
+
+  /** Links to the first of the targets that lead to different working nodes, and to those that may be nearer. */
   #keepLinks(targets: readonly Target<Stream>[], nowMs: Millis): void {
     let [promising, proven] = [0, 0];
+    const searched = this.#searched(nowMs);
     for (const target of targets) {
       // The loss of a link can end the agent's last stream, and so complete its stop.
       if (this.#targets.length === 0) return;
@@ -221,11 +235,14 @@ export class Links<Stream extends LinkedStream> {
       if (link === null) {
         const hasRelays = this.#owner.hasRelays(target.address);
         const dialAtMs = target.dialAtMs(this.#owner.current() !== null, hasRelays);
-        if ((isWanted || hasRelays) && nowMs >= dialAtMs) this.#dial(target);
+        const isNext =
+          searched.includes(target) &&
+          searched.filter((other) => isDialling(other, nowMs)).length < SEARCH_DIALS_MAX;
+        if ((isWanted || hasRelays || isNext) && nowMs >= dialAtMs) this.#dial(target);
       } else if (link.silentMs(nowMs) >= AGENT_PATIENCE_MS) {
         link.fail(`no reply for ${AGENT_PATIENCE_MS / 1000} seconds`);
         this.#owner.silent(target.address);
-      } else if (proven >= LINKS_WANTED && !this.#isNeeded(target)) {
+      } else if (proven >= LINKS_WANTED && !this.#isNeeded(target) && !searched.includes(target)) {
         target.closeLink();
         target.cluster = null;
       } else if (isWanted && target.isDuplicate && !this.#isInUse(target)) {
@@ -237,12 +254,7 @@ export class Links<Stream extends LinkedStream> {
       // Parked connections matter only until the load balancer has placed the next one.
       if (target.link?.status !== null) target.closeParked();
       if (target.isDuplicate) continue;
-      // An address that has just failed will probably fail again.
-      const isDialling =
-        target.link?.status === null &&
-        target.failures === 0 &&
-        target.link.silentMs(nowMs) < DOUBT_MS;
-      if (isDialling || this.#works(target, nowMs)) promising += 1;
+      if (isDialling(target, nowMs) || this.#works(target, nowMs)) promising += 1;
       if (this.#isProven(target, nowMs)) proven += 1;
     }
   }
@@ -421,4 +433,9 @@ export class Links<Stream extends LinkedStream> {
     target.problem = problem;
     if (!isKnown) this.#ports.report({ kind: "unusable", address, problem });
   }
+}
+
+/** True if a dial will probably succeed soon. An address that has just failed will probably fail again. */
+function isDialling({ link, failures }: Target, nowMs: Millis): boolean {
+  return link?.status === null && failures === 0 && link.silentMs(nowMs) < DOUBT_MS;
 }

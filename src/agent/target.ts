@@ -6,6 +6,7 @@ import type { AddressList } from "./address-list.ts";
 import type { Vote } from "./cluster-choice.ts";
 import type { Link, LinkedStream } from "./link.ts";
 import type { Pipe } from "./ports.ts";
+import { inOrderOfPreference } from "./preference.ts";
 
 /** The delay before an address is dialled again. It doubles with each attempt, up to one of these factors. */
 const REDIAL_MS: Millis = 100;
@@ -18,14 +19,21 @@ const REDIAL_FACTOR_MAX = { withoutNode: 2, usual: 16, olderRelease: 64, duplica
  */
 const DUPLICATES = { byChance: 3, parked: 16, perCycle: 64 };
 
+/** How long the distance of an address without a link is valid. The first measurement may have met a burst of work. */
+const MEASURED_MS = { once: 30_000, again: 1_800_000 };
+
 /** The sources of addresses, in the order of preference. An unlisted address is used until a listed one works. */
 export const TIERS = { learnt: 0, configured: 1, unlisted: 2 };
 
 export class Target<Stream extends LinkedStream = LinkedStream> {
   readonly address: string;
-  /** The random order within a tier, which spreads agents over the nodes. */
+  /** The random order within a ring, which spreads agents over the nodes. */
   readonly rank: number;
   tier = TIERS.unlisted;
+  /** The targets of a ring are about equally far away. Ring 0 has the nearest ones, and those without a distance. */
+  ring = 0;
+  /** From the latest link that has measured it. */
+  distanceMs: Millis | null = null;
   /** A configured address can also be a learnt one. */
   isConfigured = false;
   /** When the agent began to leave an unlisted address. */
@@ -52,6 +60,10 @@ export class Target<Stream extends LinkedStream = LinkedStream> {
   /** True if the node last replied that it has no links. */
   isOlderRelease = false;
   readonly #parked: Pipe[] = [];
+  /** The links that have measured the distance since the last failure. */
+  #measurements = 0;
+  #measuredUntilMs: Millis = -Infinity;
+  #isLinkMeasured = false;
 
   constructor(address: string, rank: number) {
     this.address = address;
@@ -75,6 +87,22 @@ export class Target<Stream extends LinkedStream = LinkedStream> {
     const factorMax =
       this.isOlderRelease && !hasRelays ? olderRelease : isCalm ? usual : withoutNode;
     return this.failedAtMs + this.jitter * backOff(REDIAL_MS, this.failures - 1, factorMax);
+  }
+
+  /** Takes the distance from the link. Returns true if it has changed. */
+  updateDistance(nowMs: Millis): boolean {
+    if (this.failures > 0) [this.#measurements, this.#measuredUntilMs] = [0, -Infinity];
+    const [earlierMs, wasMeasured] = [this.distanceMs, this.#isLinkMeasured];
+    this.#isLinkMeasured = this.link?.distance.isMeasured === true;
+    if (this.link === null || !this.#isLinkMeasured) return false;
+    if (!wasMeasured) this.#measurements += 1;
+    this.#measuredUntilMs = nowMs + MEASURED_MS[this.#measurements > 1 ? "again" : "once"];
+    this.distanceMs = this.link.distance.ms;
+    return this.distanceMs !== earlierMs;
+  }
+
+  lacksDistance(nowMs: Millis): boolean {
+    return nowMs >= this.#measuredUntilMs;
   }
 
   get hasParked(): boolean {
@@ -146,9 +174,7 @@ export function arrangeTargets<Stream extends LinkedStream>(
     target.tier = TIERS.unlisted;
     target.isConfigured = false;
   }
-  return [...listed, ...others].sort(
-    (one, other) => one.tier - other.tier || one.rank - other.rank,
-  );
+  return inOrderOfPreference([...listed, ...others]);
 }
 
 /** Marks all links to a node but one as duplicates. Within a tier, a link that is in use has precedence. */

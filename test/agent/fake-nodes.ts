@@ -29,8 +29,6 @@ import { EventQueue } from "../sim/event-queue.ts";
 import { NodeClock } from "../sim/host/node-clock.ts";
 import { SimProcess } from "../sim/host/process.ts";
 
-const DELAY_US = 200;
-
 /** The address at which {@link FakeCluster.balance} picks the node. */
 export const BALANCER = "balancer";
 
@@ -47,6 +45,7 @@ export class FakeNode {
   };
   /** Only a node with heartbeats, at revision 4, names it. */
   identity: Omit<ClusterIdentity, "name"> = withoutIdentity("");
+  roundTripMs = 0.4;
   isOlderRelease = false;
   isUp = true;
   /** False for a node before 0.13.0. Set it before the agent starts. */
@@ -57,6 +56,7 @@ export class FakeNode {
   isDeaf = false;
   readonly frames: AgentFrame[] = [];
   readonly opened: OpenFrame[] = [];
+  dials = 0;
   /** What has arrived outside of links. */
   relayed = "";
   #list: NodeFrame | null = null;
@@ -113,9 +113,11 @@ export class FakeNode {
 
   accept(agent: SimProcess, events: PipeEvents): Pipe {
     let isOpen = true;
-    const down = (task: () => void): void => void agent.post(DELAY_US, () => isOpen && task());
+    this.dials += 1;
+    const delayUs = (): number => Math.round(500 * this.roundTripMs);
+    const down = (task: () => void): void => void agent.post(delayUs(), () => isOpen && task());
     const up = (task: () => void): void =>
-      void this.process.post(DELAY_US, () => this.#resets.has(reset) && task());
+      void this.process.post(delayUs(), () => this.#resets.has(reset) && task());
     const reset = (): void => {
       this.#resets.delete(reset);
       down(() => events.failed("the connection was reset"));

@@ -2102,6 +2102,13 @@ export const MUTANTS: readonly Mutant[] = [
     flags: ["--agents=turnover", "--reads=quorum"],
   },
   {
+    title: "an agent ignores the distances of its nodes",
+    file: "agent/preference.ts",
+    find: "one.ring - other.ring || ",
+    replace: "",
+    flags: ["--agents=nearest", "--reads=quorum"],
+  },
+  {
     title: "a moved stream forgets its refused SELECT",
     file: "server/streams/stream-state.ts",
     find: "if (session.isSelectRefused) versions.push(SELECT_REFUSED);",

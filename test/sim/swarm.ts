@@ -45,6 +45,7 @@ export const AGENT_THEMES = [
   "split",
   "restore",
   "turnover",
+  "nearest",
 ] as const;
 
 export interface Swarm {

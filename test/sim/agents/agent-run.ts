@@ -32,6 +32,8 @@ import { Application } from "./application.ts";
 import { COMMAND_TEAMS, NX_WAIT } from "./command-workloads.ts";
 import type { Command, Result } from "./connection.ts";
 import { AppConnection } from "./connection.ts";
+import type { Place } from "./distances.ts";
+import { addedMs, checkNearest, drawPlace, NEAREST_MS, strayAgent } from "./distances.ts";
 import { FOREIGN_ADDRESS, ForeignCluster } from "./foreign-cluster.ts";
 import { isFailure, Ledger } from "./ledger.ts";
 import { LOGIN_DATABASES, LOGIN_WORKLOADS } from "./login-workloads.ts";
@@ -64,6 +66,7 @@ interface Host {
   readonly agent: Agent;
   readonly process: SimProcess;
   readonly login: Login | null;
+  readonly place: Place | null;
   /** The node that the agent uses, or 0. */
   node: NodeId;
   moves: number;
@@ -139,6 +142,7 @@ export class AgentRun implements AppWorld {
       split: () => this.#split(),
       restore: () => this.#restore(),
       turnover: () => this.#replaceAll(),
+      nearest: () => this.#failNearest(),
     };
     scenes[this.#theme]();
     this.#cluster.operator.stop();
@@ -223,6 +227,21 @@ export class AgentRun implements AppWorld {
     this.#pass(forMs);
     this.#pauses.endSilence();
     this.#pass(1_000);
+  }
+
+  #failNearest(): void {
+    const hosts = this.#hosts;
+    this.#pass(NEAREST_MS.start);
+    checkNearest(hosts, Infinity);
+    for (const host of hosts) host.moves = 0;
+    const forMs = this.#random.pick([400, 2_500]);
+    this.#inject(this.#random.pick(NODE_FAULTS), this.#pickVictim(), forMs);
+    this.#pass(forMs + 1_000);
+    this.#until(() => this.#unreadiness());
+    const endMs = this.events.nowMs + NEAREST_MS.back;
+    while (strayAgent(hosts) !== null && this.events.nowMs < endMs) this.#pass(STEP_MS);
+    this.#pass(1_000);
+    checkNearest(hosts, 2);
   }
 
   #queuePops(): void {
@@ -455,6 +474,7 @@ export class AgentRun implements AppWorld {
       this.#pops.push();
       if (event.from !== null) this.tally.add("agent moves");
     };
+    const place = drawPlace(random.split("place"), this.#theme, this.#cluster.cluster.founders);
     const isLeaving = this.#theme === "split" && index > 0;
     const agent = new Agent(
       [
@@ -474,6 +494,7 @@ export class AgentRun implements AppWorld {
             server?.isListening === true ? server : null,
             process,
             events,
+            addedMs(place, nodeAt(address)),
           );
         },
       },
@@ -483,7 +504,16 @@ export class AgentRun implements AppWorld {
         known,
       },
     );
-    const host: Host = { agent, process, login, node: 0, moves: 0, clusterChanges: 0, known };
+    const host: Host = {
+      agent,
+      process,
+      login,
+      place,
+      node: 0,
+      moves: 0,
+      clusterChanges: 0,
+      known,
+    };
     this.#hosts.push(host);
   }
 

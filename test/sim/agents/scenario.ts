@@ -17,6 +17,7 @@ import type { Swarm } from "../swarm.ts";
  * - `split`: the tenant leaves with three nodes, while nodes fail. The same holds.
  * - `restore`: a new cluster is restored at the addresses of a lost one, of which nodes may survive. No connection may continue there.
  * - `turnover`: all nodes are replaced at new addresses. No resumable connection may notice, and a restarted agent works.
+ * - `nearest`: each agent has one near node, which fails once. The agent must find it, and return without flapping.
  */
 export type Theme = Exclude<NonNullable<Swarm["agents"]>, "any">;
 
@@ -53,6 +54,7 @@ const WITH_SPLIT: Partial<Swarm> = {
 export function drawTheme(random: Prng): Theme {
   if (random.split("restore").chance(1, 20)) return "restore";
   if (random.split("turnover").chance(1, 30)) return "turnover";
+  if (random.split("nearest").chance(1, 40)) return "nearest";
   if (random.split("delays").chance(1, 8)) return "delays";
   if (random.split("outage").chance(1, 25)) return "outage";
   if (random.chance(1, 30)) return "split";
@@ -63,7 +65,7 @@ export function drawTheme(random: Prng): Theme {
 /** The timings are those of production, because the agent's thresholds are tuned to them. */
 export function drawShape(random: Prng, theme: Theme): Partial<Swarm> {
   const isChaos = theme === "chaos";
-  const isPlaced = random.chance(1, 6);
+  const isPlaced = random.chance(1, theme === "nearest" ? 2 : 6);
   const kinds = ["network", "crash", "pause", "handover", "clock"] as const;
   const isForgetful = isChaos && random.chance(1, 3);
   return {

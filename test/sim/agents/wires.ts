@@ -45,11 +45,17 @@ export class Wires {
     for (const socket of this.#routeTo(node).sockets) socket.emit("reset");
   }
 
-  /** `server` is null if nothing listens at the node's address. */
-  dial(node: NodeId, server: FrontEnd | null, agent: SimProcess, events: PipeEvents): Pipe {
+  /** `server` is null if nothing listens at the node's address. `addedMs` lengthens the round trip. */
+  dial(
+    node: NodeId,
+    server: FrontEnd | null,
+    agent: SimProcess,
+    events: PipeEvents,
+    addedMs = 0,
+  ): Pipe {
     const route = this.#routeTo(node);
     let isOpen = true;
-    const down = this.#channel(route, "down", agent);
+    const down = this.#channel(route, "down", agent, addedMs);
     const fail = (problem: string): void => {
       if (isOpen) events.failed(problem);
     };
@@ -69,7 +75,7 @@ export class Wires {
       route.sockets.add(socket);
       socket.on("reset", () => agent.post(0, () => fail("the connection was reset")));
       server.track(socket);
-      const send = this.#channel(route, "up", server.process);
+      const send = this.#channel(route, "up", server.process, addedMs);
       up = (deliver) => send(() => socket.destroyed || deliver(socket));
       up(() => server.acceptRemote(socket));
     }
@@ -94,7 +100,12 @@ export class Wires {
     return [bytes.subarray(0, at), bytes.subarray(at)];
   }
 
-  #channel(route: Route, direction: Direction, receiver: SimProcess): (task: () => void) => void {
+  #channel(
+    route: Route,
+    direction: Direction,
+    receiver: SimProcess,
+    addedMs: number,
+  ): (task: () => void) => void {
     const [events, random] = [this.#events, this.#random];
     let lastUs = 0;
     return (task) => {
@@ -104,7 +115,7 @@ export class Wires {
       else
         lastUs =
           Math.max(lastUs, cutUntilUs) + (random.chance(1, 8) ? random.below(RESEND_US_MOST) : 0);
-      receiver.post(lastUs - events.nowUs, task);
+      receiver.post(lastUs - events.nowUs + 500 * addedMs, task);
     };
   }
 
