@@ -5,11 +5,13 @@
  * exit code is 1 if a measurement fails, and 2 for an invalid command line. Child processes are killed and the data
  * directory is removed on exit, even after an error or a signal.
  */
+import { execFileSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { inspect } from "node:util";
 import { VERSION } from "../src/config/version.ts";
+import { paxlockCommand } from "../test/support/paxlock-process.ts";
 import { missingPrograms, type Program } from "../test/support/programs.ts";
 import { measureAgent } from "./agent/agent.ts";
 import { measureBackup } from "./backup.ts";
@@ -34,6 +36,8 @@ import { measureMemory } from "./memory.ts";
 import { microNames, runMicro } from "./microbenchmarks.ts";
 import { measureMoves } from "./moves/moves.ts";
 import { parseOptions, USAGE, type BenchOptions, type Section } from "./options.ts";
+import { measurePeak } from "./peak/peak.ts";
+import { peakTable } from "./peak/results.ts";
 import { chartSvg, peersChart } from "./peers/chart.ts";
 import { measurePeers } from "./peers/peers.ts";
 import { etcdService } from "./peers/servers/etcd.ts";
@@ -44,7 +48,6 @@ import { comparisonTable, figureTable, loadTable } from "./report.ts";
 import type { Report } from "./results.ts";
 import { growthSvg, growthTable } from "./scale/growth-results.ts";
 import { measureGrowth } from "./scale/growth.ts";
-import { measurePeak, peakTable } from "./scale/peak.ts";
 import { measureScale, scaleTable } from "./scale/scale.ts";
 import { measureSoak, soakTable } from "./soak/soak.ts";
 import { honestTable, tenantsTable } from "./tenants/table.ts";
@@ -108,7 +111,12 @@ async function run(options: BenchOptions): Promise<void> {
     short: options.short,
     rounds: options.rounds,
     machine: describeMachine(directory),
-    versions: { node: process.version, paxlock: VERSION, commit: measuredCommit(), redis: null },
+    versions: {
+      node: serverNodeVersion(),
+      paxlock: VERSION,
+      commit: measuredCommit(),
+      redis: null,
+    },
     redis: null,
     memory: null,
     cost: null,
@@ -293,6 +301,11 @@ async function runSection(
       }
       break;
   }
+}
+
+/** `SERVER_NODE` can select another Node.js for the servers than the one that runs the benchmark. */
+function serverNodeVersion(): string {
+  return execFileSync(paxlockCommand([]).command, ["--version"], { encoding: "utf8" }).trim();
 }
 
 function show(title: string, table: Table): void {

@@ -89,7 +89,7 @@ export const USAGE = `npm run bench -- [redis|memory|micro|cost|agent|moves|back
   backup         backup and restore of a million locks, and the latency that a backup adds
   scale          throughput of six and nine nodes relative to three; about 9 minutes
   growth         two tenants while an overloaded cluster grows to six nodes; about 3 minutes
-  peak           CPU time and memory at up to 10,000 locks per second from 5,000 connections
+  peak           5,000 connections at up to twice the capacity, direct and deployed; about 4 minutes
   tenants        honest tenants alone, and while another one misbehaves in several ways;
                  about 6 minutes per round
   fairness       20 workers of unmodified lock libraries on one key, on Redis and with --nx-wait;
@@ -98,7 +98,8 @@ export const USAGE = `npm run bench -- [redis|memory|micro|cost|agent|moves|back
                  about 20 minutes
   deployments [commit]
                  Paxlock, a current etcd, ZooKeeper and a commit with Go clients, on one machine,
-                 in three zones and in three regions; about 45 minutes, and needs Go, Java and Maven
+                 in three zones and in three regions; about 40 minutes, and needs Go, Java and Maven;
+                 delays packets as root, and otherwise uses a proxy
   follower-reads how reads delay writes through distant followers; 40 seconds, and needs Go
   follower-writes
                  early answers on and off, on short links; about 2 minutes, and needs Go
@@ -117,7 +118,7 @@ export const USAGE = `npm run bench -- [redis|memory|micro|cost|agent|moves|back
                  tenants also accepts fewer
   --json <file>  writes all figures there as well
   --svg <file>   draws the chart of peers or growth there
-  --part <name>  runs only this part of peers; may be repeated (default: all but locks):
+  --part <name>  runs only this part of peers; may be repeated (default: all but redis and locks):
                  ${PARTS.join(", ")};
                  or of agent: ${AGENT_PARTS.join(", ")};
                  or of cost: ${COST_PARTS.join(", ")}
@@ -128,10 +129,11 @@ export const USAGE = `npm run bench -- [redis|memory|micro|cost|agent|moves|back
                  run only these cases of fairness; each may be repeated:
                  ${CASES.library.join(", ")};
                  ${CASES.hold.join(", ")}; ${CASES.mode.join(", ")}
-  --loop <name>, --topology <name>, --system <name>, --rate <pairs/s>
+  --loop <name>, --topology <name>, --system <name>, --rate <pairs/s>, --lock <name>, --workers <n>
                  run only these cases of deployments; each may be repeated:
                  ${CHOICES.loop.join(", ")}; ${CHOICES.topology.join(", ")};
-                 ${CHOICES.system.join(", ")}; ${CHOICES.rate.join(", ")}
+                 ${CHOICES.system.join(", ")}; ${CHOICES.rate.join(", ")};
+                 ${CHOICES.lock.join(", ")}; ${CHOICES.workers.join(", ")}
   --seconds <n>  length of each measurement of deployments (default 3) or tenants (default 5)
   --dir <folder> where data is kept during the run, and profiles after it; choose the disk
                  (default .tmp)

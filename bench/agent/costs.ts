@@ -6,7 +6,7 @@ import { taken, textOf } from "../../test/support/moves.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../../test/support/paxlock-cluster.ts";
 import { RespClient } from "../../test/support/resp-client.ts";
 import { residentBytes, usageOf } from "../peers/usage.ts";
-import { median } from "../statistics.ts";
+import { median, quantile } from "../statistics.ts";
 import { runPairs, withPairs, type PairsCount } from "./pairs.ts";
 import type { AgentRun } from "./results.ts";
 
@@ -112,7 +112,7 @@ async function compareCpu(
 
 export async function measureOverhead(run: AgentRun): Promise<void> {
   const { directory: parent, rounds, short, record } = run;
-  const medianMs = (port: number) => async () => {
+  const latencies = (port: number) => async () => {
     const client = await RespClient.connect({ port });
     const timesMs: number[] = [];
     while (timesMs.length < (short ? 20 : 1_000)) {
@@ -122,7 +122,7 @@ export async function measureOverhead(run: AgentRun): Promise<void> {
       if (reply !== "OK") throw new Error(textOf(reply));
     }
     client.close();
-    return median(timesMs);
+    return timesMs;
   };
   await withPaxlockCluster({ parent }, async (cluster) => {
     const nodes = cluster.ids.map((id) => cluster.clientPort(id));
@@ -130,10 +130,11 @@ export async function measureOverhead(run: AgentRun): Promise<void> {
       const startMs = performance.now();
       await withAgent({ nodes }, async (agent) => {
         record("agent's start until it is ready", performance.now() - startMs, "ms", 500);
-        await medianMs(agent.port)();
+        await latencies(agent.port)();
         const node = agent.nodePort ?? NaN;
-        const [direct, slower] = await inTurn(round, medianMs(node), medianMs(agent.port));
-        record("agent's added median latency", slower - direct, "ms", 0.5);
+        const [direct, slower] = await inTurn(round, latencies(node), latencies(agent.port));
+        record("agent's added median latency", median(slower) - median(direct), "ms", 0.5);
+        record("agent's added p99 latency", quantile(slower, 0.99) - quantile(direct, 0.99), "ms");
         const megabytes = residentBytes([agent.pid]) / MEGABYTE;
         record("agent's memory with one connection", megabytes, "MB", MEMORY_MB_MAX);
       });

@@ -5,14 +5,13 @@ import type { Load } from "../deployments/plan.ts";
 import { recordRedisson } from "../deployments/redisson.ts";
 import { prepareCommit, prepareSubject, type Subject } from "../deployments/systems.ts";
 import { warmUp } from "../deployments/warm-up.ts";
-import { Testbed } from "../faults/testbed.ts";
+import { NO_INSTRUMENTS, Testbed } from "../faults/testbed.ts";
 import { buildGo } from "../go-programs.ts";
 import type { CostRun } from "./cost.ts";
 import { summarizeCosts, type DeployedCost } from "./deployed-results.ts";
 
 const FULL = { workers: 100, seconds: 2 };
 const SHORT = { workers: 6, seconds: 1 };
-const INSTRUMENTS = { linkProxy: false, fsyncFilter: false, fileLimit: false };
 
 export async function measureDeployedCost(run: CostRun): Promise<DeployedCost[]> {
   const { workers, seconds } = run.short ? SHORT : FULL;
@@ -22,7 +21,7 @@ export async function measureDeployedCost(run: CostRun): Promise<DeployedCost[]>
     seconds,
     progress: run.progress,
   };
-  const testbedOf = (subject: Subject) => new Testbed(subject, run.directory, INSTRUMENTS);
+  const testbedOf = (subject: Subject) => new Testbed(subject, run.directory, NO_INSTRUMENTS);
   const earlier = testbedOf(await prepareCommit(run.commit ?? LAST_RELEASE.commit));
   const direct = testbedOf(await prepareSubject("paxlock"));
   const deployed = testbedOf(await prepareSubject("paxlock-deployed"));

@@ -1,15 +1,14 @@
 /** Compares Paxlock with etcd and ZooKeeper on one machine, in three zones and in three regions. */
-import { setTimeout as sleep } from "node:timers/promises";
-import { NEAR_FOR_MS } from "../../src/paxos/shared-votes.ts";
 import { Testbed } from "../faults/testbed.ts";
 import { buildGo } from "../go-programs.ts";
+import { Hosts } from "./hosts.ts";
 import { delayLinks } from "./links.ts";
 import { runLoad, type Sample, type Settings } from "./load.ts";
 import { closedLoad, DELAYS, readPlan, type Load, type Plan } from "./plan.ts";
 import { recordRedisson } from "./redisson.ts";
 import { loadName, summarizeSamples, type DeploymentsReport } from "./results.ts";
 import { prepareCommit, prepareSubject, takesLock, type Subject } from "./systems.ts";
-import { warmUp } from "./warm-up.ts";
+import { warmUp, warmUpWithDelays } from "./warm-up.ts";
 
 interface Options {
   readonly directory: string;
@@ -33,6 +32,7 @@ export async function measureDeployments(options: Options): Promise<DeploymentsR
   const report: DeploymentsReport = {
     titles: subjects.map(({ title }) => title),
     rows: [],
+    proxyReason: null,
     stillRising: [],
     failures: [],
   };
@@ -46,7 +46,19 @@ export async function measureDeployments(options: Options): Promise<DeploymentsR
   };
   for (const stage of stages) {
     const { roundTripMs, fsyncMs } = DELAYS[stage.topology];
-    const instruments = { linkProxy: roundTripMs > 0, fsyncFilter: fsyncMs > 0, fileLimit: false };
+    const created = roundTripMs > 0 ? await Hosts.create(options.directory, roundTripMs) : null;
+    await using hosts = created instanceof Hosts ? created : null;
+    const linkProxy = typeof created === "string";
+    if (linkProxy) {
+      report.proxyReason = created;
+      options.progress(`${stage.topology}: using a proxy instead of delaying packets: ${created}`);
+    }
+    const instruments = {
+      linkProxy,
+      fsyncFilter: fsyncMs > 0,
+      fileLimit: false,
+      ...(hosts && { hosts }),
+    };
     const testbeds = subjects.map((one) => new Testbed(one, options.directory, instruments));
     try {
       await measureStage(stage, testbeds, run);
@@ -83,32 +95,25 @@ async function measureStage(
     }
   };
 
-  const warm = async (testbed: Testbed<Subject>, lock: Load["lock"]): Promise<void> => {
-    if (run.short || !takesLock(testbed.system, lock)) return;
-    if (!(await warmUp(testbed, closedLoad(lock), run)))
-      run.report.stillRising.push(`${topology}, ${testbed.system.name}, ${lock} lock`);
-  };
-
-  // Idle servers get slower again, so a warm-up directly precedes its loads, unless it must precede the delays.
   const hasDelays = roundTripMs > 0 || fsyncMs > 0;
-  const unmeasured = new Set(loads.map(({ lock }) => lock));
-  let settledMs = 0;
+  const cold = new Set(run.short ? [] : loads.map(({ lock }) => lock));
   await inTurn(testbeds, "start", 0, async (testbed) => {
-    await testbed.startAll();
-    if (hasDelays) for (const lock of unmeasured) await warm(testbed, lock);
+    // Paxlock would remember short round trips, so the links are delayed from the start.
     delayLinks(testbed.network, roundTripMs);
+    await testbed.startAll();
     for (const member of testbed.members) testbed.setFsync(member, fsyncMs);
-    // Paxlock remembers the short round trips of the warm-up, which a real deployment would not have.
-    if (testbed.system.client === "paxlock" && roundTripMs > 0)
-      settledMs = performance.now() + NEAR_FOR_MS;
   });
-  if (!run.short) await sleep(Math.max(0, settledMs - performance.now()));
   for (const load of loads) {
     const takers = testbeds.filter(({ system }) => takesLock(system, load.lock));
-    if (!hasDelays && !run.short && unmeasured.delete(load.lock)) {
-      await inTurn(takers, "warm-up", 0, async (testbed) => warm(testbed, load.lock));
+    // Idle servers get slower again, so a warm-up directly precedes its loads.
+    if (cold.delete(load.lock)) {
+      await inTurn(takers, "warm-up", 0, async (testbed) => {
+        if (hasDelays) await warmUpWithDelays(testbed, run);
+        else if (!(await warmUp(testbed, closedLoad(load.lock), run)))
+          run.report.stillRising.push(`${topology}, ${testbed.system.name}, ${load.lock} lock`);
+      });
       await inTurn(takers, "uncounted round", 0, async (testbed) => {
-        await runLoad(testbed, closedLoad(load.lock), run);
+        await measure(testbed, hasDelays ? load : closedLoad(load.lock), run);
       });
     }
     const samples = new Map(takers.map((testbed) => [testbed, [] as Sample[]]));

@@ -1,30 +1,38 @@
 /** The deployment that `paxlock init` and `paxlock app create` generate: TLS on all links, a tenant and agents. */
-import { readFileSync, writeFileSync } from "node:fs";
+import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { present } from "../../src/base/assert.ts";
 import { AgentProcess } from "../../test/support/agent-process.ts";
 import { paxlockCommand } from "../../test/support/paxlock-process.ts";
 import { freePort } from "../../test/support/ports.ts";
 import { RespClient } from "../../test/support/resp-client.ts";
-import { peerOptions, paxlockState, type Member, type Servers } from "../faults/systems.ts";
+import {
+  LOOPBACK,
+  paxlockState,
+  peerOptions,
+  type Member,
+  type Servers,
+} from "../faults/systems.ts";
 import { outputOf } from "../program-output.ts";
 
-/** `init` needs three hosts. The nodes run on the testbed's addresses instead, so that it can delay their links. */
-const HOSTS = ["127.0.0.1", "127.0.0.2", "127.0.0.3"];
 const IDLE_LISTENERS = ["--sentinel-port", "--cluster-port", "--https-port"];
 
 const fileOf = (member: Member, ...path: string[]): string =>
   join(dirname(member.directory), ...path);
-const urlOf = ({ clientPort }: Member): string => `rediss://127.0.0.1:${clientPort}`;
+const urlOf = ({ host, clientPort }: Member): string => `rediss://${host}:${clientPort}`;
 
-export function generatedDeployment(): Servers {
+/**
+ * Agents on separate hosts choose their nodes. On one host, all nodes are equally near, and a free choice would forward
+ * a different share of the requests in each run. Each agent is therefore pinned to one node, unless `alwaysChoose` is set.
+ */
+export function generatedDeployment({ alwaysChoose = false } = {}): Servers {
   const listeners = new Map<Member, string[]>();
   return {
     preferredLeader: 1,
     async prepare(all, directory) {
-      await outputOf(
-        paxlockCommand(["init", ...HOSTS, "--extra-hosts", "127.0.0.1"], {}, directory),
-      );
+      // `init` needs three different hosts. The options of `command` replace the addresses that it writes.
+      const hosts = all.map(({ host, id }) => (host === LOOPBACK ? `127.0.0.${id}` : host));
+      await outputOf(paxlockCommand(["init", ...hosts, "--extra-hosts", LOOPBACK], {}, directory));
       for (const member of all) {
         const options: string[] = [];
         for (const name of IDLE_LISTENERS) options.push(name, `${await freePort()}`);
@@ -35,27 +43,33 @@ export function generatedDeployment(): Servers {
       paxlockCommand([
         ...["serve", "--config", fileOf(member, `node-${member.id}`, "node.conf")],
         ...["--dir", member.directory, "--bootstrap", "yes"],
-        ...["--bind", "127.0.0.1", "--tls-port", `${member.clientPort}`],
-        ...peerOptions(member, all),
+        ...["--bind", [...new Set([LOOPBACK, member.host])].join(), "--announce-host", member.host],
+        ...["--tls-port", `${member.clientPort}`, ...peerOptions(member, all)],
         ...present(listeners.get(member), "the member has been prepared"),
       ]),
     callerOf: () => undefined,
     state: (member) => paxlockState(member, callAsAdmin),
-    async admitClients(all, directory) {
+    async admitClients(all, directory, onHostOf) {
       const admin = ["--config", "admin/paxlock.conf", "--address", all.map(urlOf).join()];
-      await outputOf(paxlockCommand(["app", "create", "shop", ...admin], {}, directory));
-      // Three agents that chose their nodes at random would forward a different share of the requests in each run.
-      const file = join(directory, "app-shop/agent.conf");
-      writeFileSync(
-        file,
-        readFileSync(file, "utf8").replace("follow-nodes yes", "follow-nodes no"),
-      );
-      const args = ["--config", file];
-      return Promise.all(
-        all.map(
-          async (member) => new AgentProcess({ nodes: [urlOf(member)], args }, await freePort()),
-        ),
-      );
+      const create = paxlockCommand(["app", "create", "shop", ...admin], {}, directory);
+      await outputOf(onHostOf(present(all[0], "there is a member"), create));
+      const agents: AgentProcess[] = [];
+      for (const member of all) {
+        // An agent keeps its state beside its configuration.
+        const file = join(directory, `agent-${member.id}`, "agent.conf");
+        cpSync(join(directory, "app-shop"), dirname(file), { recursive: true });
+        const chooses = alwaysChoose || member.host !== LOOPBACK;
+        if (!chooses)
+          writeFileSync(
+            file,
+            readFileSync(file, "utf8").replace("follow-nodes yes", "follow-nodes no"),
+          );
+        const options = { nodes: (chooses ? all : [member]).map(urlOf), args: ["--config", file] };
+        agents.push(
+          new AgentProcess(options, await freePort(), (launch) => onHostOf(member, launch)),
+        );
+      }
+      return agents;
     },
   };
 }

@@ -4,14 +4,15 @@ import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { present } from "../../src/base/assert.ts";
+import type { SpawnOptions } from "../../test/support/managed-process.ts";
+import type { Member } from "../faults/systems.ts";
 import type { Testbed } from "../faults/testbed.ts";
-import { processorSeconds } from "../machine.ts";
 import { residentBytes, usageOf } from "../peers/usage.ts";
-import { probeRoundTripMs } from "./links.ts";
+import { probeRoundTrips } from "./links.ts";
 import type { Load } from "./plan.ts";
 import type { Subject } from "./systems.ts";
 
-interface Output {
+export interface Output {
   /** The pairs that were scheduled in the measured window. */
   readonly arrived: number;
   /** The pairs that were released in the window, whenever they arrived. */
@@ -23,6 +24,8 @@ interface Output {
 }
 
 export interface Sample extends Output {
+  /** The output of each load generator. If each host has one, the leader's comes first. */
+  readonly parts: readonly Output[];
   readonly seconds: number;
   readonly serverCpuSeconds: number;
   /** A part of `serverCpuSeconds`. */
@@ -30,8 +33,10 @@ export interface Sample extends Output {
   readonly agentCpuSeconds: number;
   readonly clientCpuSeconds: number;
   readonly residentBytes: number;
-  readonly roundTripMs: number;
+  readonly roundTripsMs: readonly number[];
   readonly hasLeaderChanged: boolean;
+  /** True if an agent used the node of another host at the end. */
+  readonly hasRemoteAgent: boolean;
 }
 
 export interface Settings {
@@ -53,69 +58,106 @@ export async function runLoad(
   const pids = members.map((member) => testbed.server(member).pid);
   const agentPids = testbed.agents.map(({ pid }) => pid);
   const leader = await testbed.leader();
-  const targets = {
-    all: members,
-    leader: [leader],
-    followers: members.filter((one) => one !== leader),
-  };
-  const args = [
-    ...[`-system=${system.client}`, `-window=${seconds}s`, `-seed=${seed}`],
-    `-queued=${load.lock === "queued"}`,
-    `-lua=${load.lock === "Lua"}`,
-    `-own-connections=${load.ownConnections ?? false}`,
-    ...(load.lock === "Redisson" || load.lock === "Lua"
-      ? [`-replay=${present(recording, "Redisson has been recorded")}`]
-      : []),
-    ...(system.loginFlags?.(leader) ?? []),
-    ...arrivalFlags(load),
-    ...targets[load.at].map((member) => `127.0.0.1:${testbed.applicationPort(member)}`),
-  ];
-  const child = spawn(generator, args, { stdio: ["pipe", "pipe", "inherit"] });
-  const closed = once(child, "close");
-  const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
-  const nextLine = async (): Promise<string> => {
-    const line = await lines.next();
-    if (line.done) throw new Error("the load generator failed");
-    return line.value;
-  };
+  const followers = members.filter((one) => one !== leader);
+  const targets = { all: [leader, ...followers], leader: [leader], followers }[load.at];
+  // Each target has its own generator, except in a closed loop on one host, which has no CPU time to spare.
+  const isShared = "workers" in load && testbed.hosts === undefined;
+  const groups = isShared ? [targets] : targets.map((member) => [member]);
+  const generators = groups.map((group, index) => {
+    const args = [
+      ...[`-system=${system.client}`, `-window=${seconds}s`, `-seed=${3 * seed + index}`],
+      `-queued=${load.lock === "queued"}`,
+      `-lua=${load.lock === "Lua"}`,
+      `-own-connections=${load.ownConnections ?? false}`,
+      ...(load.lock === "Redisson" || load.lock === "Lua"
+        ? [`-replay=${present(recording, "Redisson has been recorded")}`]
+        : []),
+      ...(system.loginFlags?.(leader) ?? []),
+      ...arrivalFlags(load, 1 / groups.length),
+      ...group.map((member) => `127.0.0.1:${testbed.applicationPort(member)}`),
+    ];
+    return startGenerator(testbed.onHostOf(group[0] ?? leader, { command: generator, args }));
+  });
+  const nextLines = async () => Promise.all(generators.map(async ({ nextLine }) => nextLine()));
   const nextMark = async () => {
-    await nextLine();
+    await nextLines();
     return {
       server: cpuOf(pids),
       leader: cpuOf([testbed.server(leader).pid]),
       agents: cpuOf(agentPids),
-      client: processorSeconds(child.pid ?? NaN) ?? NaN,
+      client: cpuOf(generators.map(({ pid }) => pid)),
     };
   };
+  const hasRemoteAgent = ({ id, clientPort }: Member): boolean =>
+    (testbed.agents[id - 1]?.nodePort ?? clientPort) !== clientPort;
   try {
+    // The generators begin together, however long their logins take.
+    await nextLines();
+    for (const { begin } of generators) begin();
     const start = await nextMark();
-    const probe = roundTripMs > 0 ? probeRoundTripMs(roundTripMs, 1_000 * seconds) : 0;
-    const end = await nextMark();
+    const [roundTripsMs, end] = await Promise.all([
+      roundTripMs > 0 ? probeRoundTrips(testbed.hosts, roundTripMs, 1_000 * seconds) : [],
+      nextMark(),
+    ]);
+    const parts = (await nextLines()).map((line) => JSON.parse(line) as Output);
     return {
-      ...(JSON.parse(await nextLine()) as Output),
+      ...combined(parts),
+      parts,
       seconds,
       serverCpuSeconds: end.server - start.server,
       leaderCpuSeconds: end.leader - start.leader,
       agentCpuSeconds: end.agents - start.agents,
       clientCpuSeconds: end.client - start.client,
       residentBytes: residentBytes(pids),
-      roundTripMs: await probe,
+      roundTripsMs,
       hasLeaderChanged: (await testbed.leader()) !== leader,
+      hasRemoteAgent: members.some(hasRemoteAgent),
     };
   } finally {
-    child.kill();
-    await closed;
+    await Promise.all(generators.map(async ({ stop }) => stop()));
     await untilIdle(() => cpuOf([...pids, ...agentPids]));
   }
+}
+
+function startGenerator({ command, args }: SpawnOptions) {
+  const child = spawn(command, args, { stdio: ["pipe", "pipe", "inherit"] });
+  const closed = once(child, "close");
+  const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
+  // `nextLine` reports a generator that has exited.
+  child.stdin.on("error", () => undefined);
+  return {
+    pid: child.pid ?? NaN,
+    begin: (): void => void child.stdin.write("\n"),
+    nextLine: async (): Promise<string> => {
+      const line = await lines.next();
+      if (line.done) throw new Error("the load generator failed");
+      return line.value;
+    },
+    stop: async (): Promise<void> => {
+      child.kill();
+      await closed;
+    },
+  };
+}
+
+function combined(parts: readonly Output[]): Output {
+  return {
+    arrived: parts.reduce((sum, { arrived }) => sum + arrived, 0),
+    completed: parts.reduce((sum, { completed }) => sum + completed, 0),
+    acquireMs: parts.flatMap(({ acquireMs }) => acquireMs),
+    error: parts.find(({ error }) => error !== "")?.error ?? "",
+  };
 }
 
 function cpuOf(pids: readonly number[]): number {
   return usageOf(pids, null).processorSeconds;
 }
 
-function arrivalFlags(load: Load): string[] {
-  if ("workers" in load) return [`-workers=${load.workers}`];
-  return "rate" in load ? [`-rate=${load.rate}`] : [`-rate=${load.readRate}`, "-reads"];
+function arrivalFlags(load: Load, share: number): string[] {
+  if ("workers" in load) return [`-workers=${Math.ceil(share * load.workers)}`];
+  return "rate" in load
+    ? [`-rate=${share * load.rate}`]
+    : [`-rate=${share * load.readRate}`, "-reads"];
 }
 
 const IDLE = { cores: 0.25, windowMs: 100, windowsMax: 50 };

@@ -5,6 +5,9 @@ export const CHOICES = {
   topology: ["machine", "zones", "regions"],
   system: ["paxlock", "etcd", "zookeeper", "paxlock-deployed", "etcd-tls"],
   rate: ["20", "500", "2000"],
+  /** These two select cases of the closed loop. */
+  lock: ["simple", "queued", "Redisson"],
+  workers: ["100", "500"],
 } as const;
 
 type Choice = keyof typeof CHOICES;
@@ -43,6 +46,8 @@ export const PLAN_OPTIONS = {
   topology: { type: "string", multiple: true },
   system: { type: "string", multiple: true },
   rate: { type: "string", multiple: true },
+  lock: { type: "string", multiple: true },
+  workers: { type: "string", multiple: true },
   seconds: { type: "string" },
 } as const;
 
@@ -55,20 +60,17 @@ type Values = { readonly [Name in Choice]?: readonly string[] | undefined } & {
 export function readPlan(values: Values): Plan {
   const selected = <Name extends Choice>(name: Name): (typeof CHOICES)[Name][number][] =>
     CHOICES[name].filter((value) => values[name]?.includes(value) ?? true);
-  const closed = (["simple", "queued"] as const).flatMap((lock) =>
-    [100, 500].map((workers) => closedLoad(lock, workers)),
+  const hasRedisson = selected("system").includes("paxlock-deployed");
+  const closed = selected("lock").flatMap((lock) =>
+    selected("workers")
+      .filter((workers) => lock !== "Redisson" || (hasRedisson && workers === "100"))
+      .map((workers) => closedLoad(lock, Number(workers))),
   );
-  if (selected("system").includes("paxlock-deployed")) closed.push(closedLoad("Redisson"));
-  const atEachRate = (arrivals: (rate: number) => { rate: number } | { readRate: number }) =>
-    selected("rate").flatMap((rate) =>
-      (["leader", "followers"] as const).map((at): Load => ({
-        lock: "simple",
-        at,
-        ...arrivals(Number(rate)),
-      })),
-    );
-  const open = atEachRate((rate) => ({ rate }));
-  const reads = atEachRate((readRate) => ({ readRate }));
+  const rates = selected("rate").map(Number);
+  const open = rates.map((rate): Load => ({ lock: "simple", at: "all", rate }));
+  const reads = rates.flatMap((readRate) =>
+    (["leader", "followers"] as const).map((at): Load => ({ lock: "simple", at, readRate })),
+  );
   const stages = selected("topology").map((topology) => ({
     topology,
     loads: selected("loop").flatMap(
@@ -93,5 +95,7 @@ export function planError(values: Values, isRun: boolean): string | null {
   }
   const { seconds, stages } = readPlan(values);
   if (!(seconds >= 0.5 && seconds <= 60)) return "--seconds must be 0.5 to 60";
-  return stages.length === 0 ? "the closed loop runs only with --topology machine" : null;
+  return stages.length === 0
+    ? "the closed loop runs only with --topology machine, and the Redisson lock only with paxlock-deployed and 100 workers"
+    : null;
 }

@@ -5,7 +5,8 @@ import { dirname, join } from "node:path";
 import { Etcd3 } from "etcd3";
 import { newAuthority, newNodeIdentity } from "../../src/cli/init/certificates.ts";
 import { freePort } from "../../test/support/ports.ts";
-import { etcdServer, type Member, type Servers } from "../faults/systems.ts";
+import { etcdServer, LOOPBACK, type Member, type Servers } from "../faults/systems.ts";
+import { HOST_ADDRESSES } from "./hosts.ts";
 
 /** For any other user, each write checks the permissions of all keys that share its lease. */
 const USER = "root";
@@ -14,11 +15,17 @@ const fileOf = (member: Member, name: string): string => join(dirname(member.dir
 
 export async function secureEtcd(): Promise<Servers & { loginFlags(member: Member): string[] }> {
   const authority = await newAuthority();
-  const identity = await newNodeIdentity(authority, "etcd", ["127.0.0.1", "localhost"]);
+  const identity = await newNodeIdentity(authority, "etcd", [
+    LOOPBACK,
+    "localhost",
+    ...HOST_ADDRESSES,
+  ]);
   const password = randomUUID();
   const httpPorts = [await freePort(), await freePort(), await freePort()];
-  const httpUrl = ({ id }: Member): string => `http://127.0.0.1:${httpPorts[id - 1]}`;
+  const statePort = ({ id }: Member): number => httpPorts[id - 1] ?? NaN;
+  const httpUrl = (member: Member): string => `http://${LOOPBACK}:${statePort(member)}`;
   return {
+    statePort,
     prepare(_, directory) {
       writeFileSync(join(directory, "ca.pem"), authority.certificate);
       writeFileSync(join(directory, "node.pem"), identity.certificate);

@@ -87,6 +87,7 @@ async function prepareZookeeper(): Promise<Subject> {
     command(member, all) {
       // A server listens on the address in its own entry, and reaches the others through their proxies.
       const ports = all.map((peer, index) => ({
+        host: peer.host,
         client: peer.clientPort,
         quorum: peer === member ? peer.peerPort : peer.proxyPort,
         election: firstElectionPort + index,

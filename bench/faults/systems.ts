@@ -12,9 +12,13 @@ import { openRedisScript } from "../peers/clients/redis.ts";
 
 const ASK_LIMIT_MS = 1_000;
 
+export const LOOPBACK = "127.0.0.1";
+
 export interface Member {
   readonly id: number;
   readonly directory: string;
+  /** The address at which other hosts reach the member. The benchmark itself always uses the loopback address. */
+  readonly host: string;
   readonly clientPort: number;
   readonly peerPort: number;
   /** The port through which the peers reach `peerPort`. */
@@ -35,7 +39,13 @@ export interface Servers {
   /** Writes the files that the servers need. `directory` is the parent of their data directories. */
   prepare?(all: readonly Member[], directory: string): void | Promise<void>;
   /** Creates the clients' login once there is a leader. Returns no agents, or a new one for each member. */
-  admitClients?(all: readonly Member[], directory: string): Promise<readonly AgentProcess[]>;
+  admitClients?(
+    all: readonly Member[],
+    directory: string,
+    onHostOf: (member: Member, launch: SpawnOptions) => SpawnOptions,
+  ): Promise<readonly AgentProcess[]>;
+  /** The port that `state` uses, if that is not the client port. */
+  statePort?(member: Member): number;
   command(member: Member, all: readonly Member[]): SpawnOptions;
   /** Identifies the member that opened a peer connection, unless it uses Paxlock's handshake. */
   callerOf?(firstBytes: Buffer, all: readonly Member[]): number | undefined;
@@ -59,9 +69,9 @@ async function call({ clientPort: port }: Member, ...words: readonly string[]) {
 const statusOf = (asked: Member, { id } = asked, send = call) =>
   send(asked, "PAXOS.STATUS", `${id}`).then(readStatus, () => null);
 
-export function peerOptions({ peerPort }: Member, all: readonly Member[]): string[] {
-  const peers = all.map((peer) => `${peer.id}=127.0.0.1:${peer.proxyPort}`);
-  return ["--peer-bind", `127.0.0.1:${peerPort}`, "--peers", peers.join()];
+export function peerOptions({ host, peerPort }: Member, all: readonly Member[]): string[] {
+  const peers = all.map((peer) => `${peer.id}=${peer.host}:${peer.proxyPort}`);
+  return ["--peer-bind", `${host}:${peerPort}`, "--peers", peers.join()];
 }
 
 /** `root` selects the build of another commit. */
@@ -119,18 +129,26 @@ interface EtcdStatus {
 }
 
 export function etcdServer(
-  { id, directory, clientPort, peerPort, proxyPort }: Member,
+  { id, directory, host, clientPort, peerPort, proxyPort }: Member,
   all: readonly Member[],
   scheme = "http",
 ): SpawnOptions {
-  const url = (port: number): string => `${scheme}://127.0.0.1:${port}`;
+  const url = (port: number, at = LOOPBACK): string => `${scheme}://${at}:${port}`;
   return {
     command: etcdProgram(),
     args: [
       ...["--name", `${id}`, "--data-dir", directory, "--logger", "zap", "--log-level", "error"],
       ...["--listen-client-urls", url(clientPort), "--advertise-client-urls", url(clientPort)],
-      ...["--listen-peer-urls", url(peerPort), "--initial-advertise-peer-urls", url(proxyPort)],
-      ...["--initial-cluster", all.map((peer) => `${peer.id}=${url(peer.proxyPort)}`).join()],
+      ...[
+        "--listen-peer-urls",
+        url(peerPort, host),
+        "--initial-advertise-peer-urls",
+        url(proxyPort, host),
+      ],
+      ...[
+        "--initial-cluster",
+        all.map((peer) => `${peer.id}=${url(peer.proxyPort, peer.host)}`).join(),
+      ],
     ],
   };
 }

@@ -6,10 +6,11 @@ import { fileURLToPath } from "node:url";
 import { present } from "../../src/base/assert.ts";
 import type { AgentProcess } from "../../test/support/agent-process.ts";
 import { FlakyNetwork } from "../../test/support/flaky-proxy.ts";
-import { ManagedProcess } from "../../test/support/managed-process.ts";
+import { ManagedProcess, type SpawnOptions } from "../../test/support/managed-process.ts";
 import { freePort } from "../../test/support/ports.ts";
 import { untilWith } from "../../test/support/until.ts";
-import type { Member, Servers, System } from "./systems.ts";
+import { HOST_ADDRESSES, type Hosts } from "../deployments/hosts.ts";
+import { LOOPBACK, type Member, type Servers, type System } from "./systems.ts";
 
 /** The traditional limit, which is below the default `maxclients`. */
 export const OPEN_FILES = 1_024;
@@ -21,7 +22,15 @@ interface Instruments {
   readonly linkProxy: boolean;
   readonly fsyncFilter: boolean;
   readonly fileLimit: boolean;
+  /** Gives each member a host. Excludes `linkProxy`. */
+  readonly hosts?: Hosts;
 }
+
+export const NO_INSTRUMENTS: Instruments = {
+  linkProxy: false,
+  fsyncFilter: false,
+  fileLimit: false,
+};
 
 const ALL_INSTRUMENTS: Instruments = { linkProxy: true, fsyncFilter: true, fileLimit: true };
 
@@ -44,10 +53,17 @@ export class Testbed<S extends Servers = System> {
     );
     this.#directory = mkdtempSync(join(parent, "faults-"));
     this.#launcher = join(parent, "faulty-disk");
-    if (existsSync(this.#launcher)) return;
+    if (!instruments.fsyncFilter || existsSync(this.#launcher)) return;
     const source = fileURLToPath(new URL("faulty-disk.c", import.meta.url));
     execFileSync("cc", ["-O2", "-pthread", "-o", this.#launcher, source]);
   }
+
+  get hosts(): Hosts | undefined {
+    return this.#instruments.hosts;
+  }
+
+  readonly onHostOf = ({ id }: Member, launch: SpawnOptions): SpawnOptions =>
+    this.hosts?.on(id, launch) ?? launch;
 
   /** Without `linkProxy`, `proxyOf` may start another proxy in front of each peer port. */
   async startAll(proxyOf?: (peerPort: number) => Promise<number>): Promise<void> {
@@ -57,7 +73,11 @@ export class Testbed<S extends Servers = System> {
         ? await this.network.add(id, { host: "127.0.0.1", port: peerPort })
         : ((await proxyOf?.(peerPort)) ?? peerPort);
       const directory = join(this.#directory, `${id}`);
-      this.members.push({ id, directory, clientPort, peerPort, proxyPort });
+      const host = (this.hosts && HOST_ADDRESSES[id - 1]) ?? LOOPBACK;
+      const member = { id, directory, host, clientPort, peerPort, proxyPort };
+      this.members.push(member);
+      for (const port of new Set([clientPort, this.system.statePort?.(member) ?? clientPort]))
+        await this.hosts?.forward(id, port);
     }
     await this.system.prepare?.(this.members, this.#directory);
     for (const member of this.members) this.start(member);
@@ -65,12 +85,13 @@ export class Testbed<S extends Servers = System> {
       const { id } = await this.leader();
       return id === (this.system.preferredLeader ?? id);
     });
-    this.agents.push(...((await this.system.admitClients?.(this.members, this.#directory)) ?? []));
-    for (const [index, agent] of this.agents.entries())
-      await agent.until(() => agent.nodePort === this.members[index]?.clientPort);
+    this.agents.push(
+      ...((await this.system.admitClients?.(this.members, this.#directory, this.onHostOf)) ?? []),
+    );
+    for (const agent of this.agents) await agent.until(() => agent.nodePort);
   }
 
-  /** The port through which an application reaches the member. */
+  /** The port that an application on the member's host uses. */
   applicationPort(member: Member): number {
     return this.agents[this.members.indexOf(member)]?.port ?? member.clientPort;
   }
@@ -82,7 +103,7 @@ export class Testbed<S extends Servers = System> {
     };
     if (this.#instruments.fileLimit) wrap("prlimit", `--nofile=${OPEN_FILES}`);
     if (this.#instruments.fsyncFilter) wrap(this.#launcher, `${member.directory}.fsync`);
-    this.#servers.set(member, new ManagedProcess(launch));
+    this.#servers.set(member, new ManagedProcess(this.onHostOf(member, launch)));
   }
 
   server(member: Member): ManagedProcess {

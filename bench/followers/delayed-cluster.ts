@@ -13,7 +13,7 @@ import { createInterface } from "node:readline";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import type { Subject } from "../deployments/systems.ts";
 import { PAXLOCK, paxlockServer } from "../faults/systems.ts";
-import { Testbed } from "../faults/testbed.ts";
+import { NO_INSTRUMENTS, Testbed } from "../faults/testbed.ts";
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const THRESHOLD = /\bDISTANT_MS = [\d.]+/;
@@ -50,8 +50,7 @@ export class DelayedCluster {
       title: `early answers ${earlyAnswers}`,
       command: (member, all) => paxlockServer(member, all, root),
     };
-    const instruments = { linkProxy: false, fsyncFilter: false, fileLimit: false };
-    this.testbed = new Testbed(subject, parent, instruments);
+    this.testbed = new Testbed(subject, parent, NO_INSTRUMENTS);
   }
 
   async start(): Promise<void> {

@@ -3,7 +3,7 @@ import { runLoad, type Sample } from "../deployments/load.ts";
 import type { Load } from "../deployments/plan.ts";
 import { buildGo } from "../go-programs.ts";
 import { thousands } from "../report.ts";
-import { median, ratios, summarize, type Summary } from "../statistics.ts";
+import { median, quantile, ratios, summarize, type Summary } from "../statistics.ts";
 import { DelayedCluster } from "./delayed-cluster.ts";
 
 interface Options {
@@ -27,6 +27,8 @@ const WARM_UP_SECONDS = 12;
 
 const latencies = (samples: readonly Sample[]): number[] =>
   samples.map(({ acquireMs }) => median(acquireMs));
+const p99s = (samples: readonly Sample[]): Summary =>
+  summarize(samples.map(({ acquireMs }) => quantile(acquireMs, 0.99)));
 const cpuPerPair = (samples: readonly Sample[]): number[] =>
   samples.map(({ serverCpuSeconds, completed }) => serverCpuSeconds / completed);
 const pairs = (samples: readonly Sample[]): number[] => samples.map(({ completed }) => completed);
@@ -91,13 +93,17 @@ export async function measureFollowerReads(options: Options): Promise<FollowerRe
     [cluster, writes, { lock: "simple", at: "followers", readRate: 2 * READS.perNode }],
     [cluster, writes, { lock: "simple", at: "leader", readRate: READS.perNode }],
   ]);
-  runner.record("no reads", { "time to acquire, ms": summarize(latencies(alone)) });
+  runner.record("no reads", {
+    "time to acquire, ms": summarize(latencies(alone)),
+    "p99, ms": p99s(alone),
+  });
   for (const [at, samples] of Object.entries({
     "each follower": atFollowers,
     "the leader": atLeader,
   })) {
     runner.record(`${READS.perNode} reads/s at ${at}`, {
       "time to acquire, ms": summarize(latencies(samples)),
+      "p99, ms": p99s(samples),
       "relative to no reads": ratios(latencies(samples), latencies(alone)),
     });
   }
@@ -120,6 +126,7 @@ export async function measureFollowerWrites(options: Options): Promise<FollowerR
       ]);
       runner.record(`${roundTripMs} ms, ${thousands(rate)} pairs/s`, {
         "leader, ms": summarize(latencies(leader)),
+        "its p99, ms": p99s(leader),
         "follower ÷ leader, off": ratios(latencies(off), latencies(leader)),
         "follower ÷ leader, on": ratios(latencies(on), latencies(leader)),
         "CPU per pair, on ÷ off": ratios(cpuPerPair(on), cpuPerPair(off)),

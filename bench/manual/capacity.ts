@@ -4,7 +4,7 @@ import { followersTable } from "../followers/table.ts";
 import { trafficTable } from "../traffic/tables.ts";
 import type { FigureRow, LoadRow } from "../report.ts";
 import { growthTable } from "../scale/growth-results.ts";
-import { peakTable } from "../scale/peak.ts";
+import { peakTable } from "../peak/results.ts";
 import { scaleTable } from "../scale/scale.ts";
 import { honestInManual, isolationInManual, tenantsInManual } from "../tenants/table.ts";
 import type { Report } from "../results.ts";
@@ -40,7 +40,8 @@ export const CAPACITY: Tables<Report> = {
   "follower-writes": ({ followerWrites }) => followersTable(followerWrites ?? []),
   "idle-traffic": ({ traffic }) => trafficTable(traffic ?? [], "idle"),
   "pair-traffic": ({ traffic }) => trafficTable(traffic ?? [], "pairs"),
-  agent: ({ agent }) => listed(agent, /^(?!.*additional|idle agents)/),
+  pauses: ({ agent }) => listed(agent, /^longest pause/),
+  agent: ({ agent }) => listed(agent, /^(?!.*additional|idle agents|longest pause)/),
   fleet: ({ agent }) => listed(agent, /^idle agents/),
   memory: ({ memory }) => listed(memory, /empty node|each held lock|first reply/),
   growth: ({ peers }) => ({

@@ -1,57 +1,69 @@
 /** The manual's tables that compare Paxlock with other services. */
-import { DELAYS } from "../deployments/plan.ts";
-import { loadName, type DeploymentsReport } from "../deployments/results.ts";
+import { HOST_NAMES, loadName, type DeploymentsReport } from "../deployments/results.ts";
+import { REDIS_PART } from "../peers/parts.ts";
 import type { PeerRow, Workload } from "../peers/results.ts";
 import { thousands } from "../report.ts";
 import type { Report } from "../results.ts";
-import { pivot, rounded, type Table, type Tables } from "./table.ts";
+import { pivot, rounded, withP99, type Table, type Tables } from "./table.ts";
 
 type Row = DeploymentsReport["rows"][number];
 
-const PLAIN = new Map([
+const TITLES = new Map([
   ["paxlock", "Paxlock"],
   ["etcd", "etcd"],
   ["zookeeper", "ZooKeeper"],
-]);
-
-const SECURE = new Map([
   ["paxlock-deployed", "Paxlock, deployed"],
   ["etcd-tls", "etcd, TLS"],
 ]);
 
+const titleOf = ({ system }: Row): string => TITLES.get(system) ?? system;
+
 /** Leaves out the systems without a title, such as earlier commits of Paxlock. */
-function deployed({ deployments }: Report, titles = PLAIN): Row[] {
-  return (deployments?.rows ?? []).flatMap((row) => {
-    const system = titles.get(row.system);
-    return system === undefined ? [] : [{ ...row, system }];
-  });
-}
-
-function latency({ medianMs, remarks }: Row): string {
-  const overloaded = Number(/overloaded in (\d+)/.exec(remarks.join())?.[1] ?? 0);
-  const isValid = 2 * overloaded < medianMs.values.length && Number.isFinite(medianMs.median);
-  return isValid ? rounded(medianMs.median) : "overloaded";
-}
-
-function usage({ serverMicros, agentMicros, residentBytes }: Row): string {
-  const agents = agentMicros ? ` + ${thousands(agentMicros)}` : "";
-  const cpu = serverMicros === null ? "overloaded" : `${thousands(serverMicros)}${agents} µs`;
-  return `${cpu}, ${thousands(residentBytes / 1e6)} MB`;
-}
-
-function openLoop(report: Report, titles: Map<string, string>): Table {
-  return pivot(
-    "topology, pairs/s",
-    deployed(report, titles).flatMap((row) => {
-      if (!("rate" in row.load)) return [];
-      const name = `${row.topology}, ${thousands(row.load.rate)}`;
-      const { roundTripMs, fsyncMs } = DELAYS[row.topology];
-      const limit = rounded(roundTripMs + fsyncMs + report.machine.diskSyncMs.median);
-      const cell = [name, row.system, latency(row)] as const;
-      const isFirst = row.system.startsWith("Paxlock") && row.load.at === "leader";
-      return isFirst ? [[name, "physical limit", limit] as const, cell] : [cell];
-    }),
+export function closedRows({ deployments }: Report): Row[] {
+  return (deployments?.rows ?? []).filter(
+    ({ system, load }) => TITLES.has(system) && "workers" in load,
   );
+}
+
+/** The open loops of the systems with TLS, in zones and regions. */
+export function hostRows({ deployments }: Report): Row[] {
+  return (deployments?.rows ?? []).filter(
+    ({ system, load, topology }) =>
+      ["paxlock-deployed", "etcd-tls"].includes(system) && "rate" in load && topology !== "machine",
+  );
+}
+
+export function redisRows(report: Report): ReturnType<typeof peerRows> {
+  return peerRows(report, "pairs").filter(
+    ({ system, size }) => REDIS_PART.systems.includes(system) && REDIS_PART.workers.includes(size),
+  );
+}
+
+export function isOverloaded({ medianMs, remarks }: Row): boolean {
+  const overloaded = Number(/overloaded in (\d+)/.exec(remarks.join())?.[1] ?? 0);
+  return 2 * overloaded >= medianMs.values.length || !Number.isFinite(medianMs.median);
+}
+
+function cpuTime({ serverMicros, agentMicros }: Row): string {
+  if (serverMicros === null) return "overloaded";
+  return thousands(serverMicros) + (agentMicros ? ` + ${thousands(agentMicros)}` : "");
+}
+
+function openLoop(report: Report): Table {
+  const method = report.deployments?.proxyReason
+    ? "**A proxy delayed the links between servers,** which hides the effects of TCP, and each agent was pinned to its node."
+    : "Packets are delayed between the hosts, and the agents choose their nodes.";
+  return {
+    caption: `Each of three hosts has a server and an application, and for Paxlock an agent. ${method} Cells show the median (p99) time to acquire, in milliseconds.`,
+    head: ["topology, pairs/s", "system", ...HOST_NAMES],
+    rows: hostRows(report).map((row) => [
+      `${row.topology}, ${"rate" in row.load ? thousands(row.load.rate) : ""}`,
+      titleOf(row),
+      ...row.hosts.map(({ medianMs, p99Ms }) =>
+        isOverloaded(row) ? "overloaded" : withP99(medianMs, p99Ms),
+      ),
+    ]),
+  };
 }
 
 function peerRows({ peers }: Report, kind: Workload["kind"]): (PeerRow & { size: number })[] {
@@ -61,34 +73,32 @@ function peerRows({ peers }: Report, kind: Workload["kind"]): (PeerRow & { size:
 }
 
 export const COMPARISONS: Tables<Report> = {
-  "closed-loop": (report) =>
-    pivot(
-      "load",
-      deployed(report, new Map([...PLAIN, ...SECURE]))
-        .filter(({ load }) => "workers" in load)
-        .map((row) => [
-          loadName(row.load),
-          row.system,
-          `${thousands(row.pairsPerSecond.median)} (${usage(row)})`,
-        ]),
-    ),
-  "open-loop": (report) => openLoop(report, PLAIN),
-  "secure-open-loop": (report) => openLoop(report, SECURE),
-  "open-loop-usage": (report) =>
-    pivot(
-      "topology",
-      deployed(report)
-        .filter(({ load }) => "rate" in load && load.rate === 500 && load.at === "followers")
-        .map((row) => [row.topology, row.system, usage(row)]),
-    ),
-  // Their Node.js clients would hold etcd and ZooKeeper back.
-  throughput: (report) =>
-    pivot(
+  "closed-loop": (report) => ({
+    caption:
+      "Times are those to acquire. CPU time per pair and memory are totals of the servers. The agents' CPU time follows the plus sign.",
+    head: ["load", "system", "pairs/s", "median (p99), ms", "CPU, µs", "memory, MB"],
+    rows: closedRows(report).map((row) => [
+      loadName(row.load),
+      titleOf(row),
+      thousands(row.pairsPerSecond.median),
+      withP99(row.medianMs.median, row.p99Ms),
+      cpuTime(row),
+      thousands(row.residentBytes / 1e6),
+    ]),
+  }),
+  "open-loop": openLoop,
+  throughput: (report) => ({
+    caption:
+      "Cells show pairs per second, and then the median (p99) time to acquire in milliseconds.",
+    ...pivot(
       "workers",
-      peerRows(report, "pairs")
-        .filter(({ system }) => !/^(etcd|zookeeper)/.test(system))
-        .map((row) => [row.title, thousands(row.size), thousands(row.pairsPerSecond.median)]),
+      redisRows(report).map(({ title, size, pairsPerSecond, p50Ms, p99Ms }) => [
+        title,
+        thousands(size),
+        `${thousands(pairsPerSecond.median)}; ${withP99(p50Ms.median, p99Ms.median)}`,
+      ]),
     ),
+  }),
   contention: (report) =>
     pivot(
       "system",
@@ -108,13 +118,24 @@ export const COMPARISONS: Tables<Report> = {
     ]),
   }),
   failover: ({ peers }) => ({
-    head: ["system", "median, ms", "range, ms", "failed requests"],
-    rows: (peers?.failover ?? []).map(({ title, worstMs, failedAttempts }) => [
-      title,
-      thousands(worstMs.median),
-      `${thousands(worstMs.min)}–${thousands(worstMs.max)}`,
-      thousands(failedAttempts),
-    ]),
+    caption:
+      "Cells show the median (worst) of the trials, and then the failed requests of all trials.",
+    ...pivot(
+      "system",
+      Object.entries({
+        "leader killed": peers?.failover,
+        "leader frozen": peers?.frozenFailover,
+      }).flatMap(([fault, rows = []]) =>
+        rows.map(
+          ({ title, worstMs, failedAttempts }) =>
+            [
+              title,
+              fault,
+              `${thousands(worstMs.median)} (${thousands(worstMs.max)}) ms; ${thousands(failedAttempts)}`,
+            ] as const,
+        ),
+      ),
+    ),
   }),
   faults: ({ faults }) =>
     pivot(

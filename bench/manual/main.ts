@@ -1,9 +1,9 @@
-/** `npm run bench:publish -- FILE…`: writes the tables of the manual and the benchmark notes from the files of `--json`. */
+/** `npm run bench:publish -- FILE…`: writes the tables of the manual, the benchmark notes and the README from the files of `--json`. */
 import { readFileSync, writeFileSync } from "node:fs";
 import type { Report } from "../results.ts";
 import { hasResults, withResults } from "./page.ts";
 
-const PAGES = ["../../docs/benchmarks.md", "../README.md"].map(
+const PAGES = ["../../docs/benchmarks.md", "../README.md", "../../README.md"].map(
   (path) => new URL(path, import.meta.url),
 );
 

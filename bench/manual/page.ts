@@ -2,7 +2,8 @@
 import type { Report } from "../results.ts";
 import { CAPACITY } from "./capacity.ts";
 import { COMPARISONS } from "./comparisons.ts";
-import type { Table } from "./table.ts";
+import { readmeComparison } from "./readme.ts";
+import { hardwareOf, markdown } from "./table.ts";
 
 const BLOCK = /^<!-- bench: (\S+) -->\n[^]*?^<!-- \/bench -->$/gm;
 
@@ -27,12 +28,9 @@ export function hasResults(page: string, reports: readonly Report[]): boolean {
   return [...page.matchAll(BLOCK)].some(([, name = ""]) => resultsOf(name, reports) !== null);
 }
 
-function hardwareOf({ machine }: Report): string {
-  return `${machine.cores} cores (${machine.processor}), ${Math.round(machine.memoryGigabytes)} GB`;
-}
-
 /** Uses the last report that has the table. */
 function resultsOf(name: string, reports: readonly Report[]): string | null {
+  if (name === "comparison") return readmeComparison(reports);
   const tableOf = COMPARISONS[name] ?? CAPACITY[name];
   if (tableOf === undefined) throw new Error(`there is no table "${name}"`);
   for (const report of [...reports].reverse()) {
@@ -41,12 +39,7 @@ function resultsOf(name: string, reports: readonly Report[]): string | null {
     const command = report.command.replace(/ --(json|svg|dir)[ =]\S+/g, "");
     const { paxlock, commit, node } = report.versions;
     const versions = `Paxlock ${paxlock} (commit ${commit ?? ""}) on Node.js ${node.slice(1)}`;
-    return `<!-- prettier-ignore -->\n${markdown(table)}\n\n\`${command}\`, ${versions}, ${report.date.slice(0, 10)}, ${hardwareOf(report)}`;
+    return `${markdown(table)}\n\n\`${command}\`, ${versions}, ${report.date.slice(0, 10)}, ${hardwareOf(report)}`;
   }
   return null;
-}
-
-function markdown({ head, rows }: Table): string {
-  const line = (cells: readonly string[]): string => `| ${cells.join(" | ")} |`;
-  return [line(head), `|---|${"--:|".repeat(head.length - 1)}`, ...rows.map(line)].join("\n");
 }

@@ -12,7 +12,7 @@ import { measureFresh } from "./fresh.ts";
 import { measureGroupGrowth, measureLockGrowth } from "./growth.ts";
 import { measureMillion } from "./million.ts";
 import type { Step, StepResult } from "./order.ts";
-import type { Part } from "./parts.ts";
+import { REDIS_PART, type Part } from "./parts.ts";
 import { peerRow, type Failure, type PeersReport, type Workload } from "./results.ts";
 import { runSteps } from "./run-client.ts";
 import { FULL_SCALE, SHORT_SCALE, type PeersScale } from "./scale.ts";
@@ -53,10 +53,17 @@ interface Batch {
 function batchesFor(parts: readonly Part[], { pairs, contended, held }: PeersScale): Batch[] {
   const batches: Batch[] = [
     { part: "throughput", kind: "pairs", steps: pairs, takesPart: () => true },
+    {
+      part: "redis",
+      kind: "pairs",
+      steps: pairs.filter(({ workers }) => REDIS_PART.workers.includes(workers)),
+      takesPart: ({ id }) => REDIS_PART.systems.includes(id),
+    },
     { part: "contention", kind: "contended", steps: contended, takesPart: (each) => each.contends },
     { part: "connections", kind: "held", steps: held, takesPart: (each) => each.crowds },
   ];
-  return batches.filter(({ part }) => parts.includes(part));
+  const covered = parts.includes("throughput") ? "redis" : null;
+  return batches.filter(({ part }) => parts.includes(part) && part !== covered);
 }
 
 /** Returns the shared services that the parts need. The other parts start their own clusters. */
@@ -114,12 +121,18 @@ export async function measurePeers(run: PeersRun): Promise<PeersReport> {
     await bench.warmUp();
     for (let round = 1; round <= rounds; round += 1) await bench.round(round);
     const workloads = bench.workloads();
-    const failover = await measureFailover({
-      contenders: parts.includes("failover") ? contendersOf(services) : [],
-      ...scale.failover,
-      progress,
-      failed,
-    });
+    const contenders = parts.includes("failover") ? contendersOf(services) : [];
+    const failLeaders = async (fault: "killed" | "frozen") =>
+      measureFailover({
+        ...scale.failover,
+        trials: scale.failover.trials[fault],
+        fault,
+        contenders,
+        progress,
+        failed,
+      });
+    const failover = await failLeaders("killed");
+    const frozenFailover = await failLeaders("frozen");
     await services.stop();
     const fresh = await measure("fresh", () => measureFresh(directory, scale.fresh));
     const growthRun = {
@@ -142,6 +155,7 @@ export async function measurePeers(run: PeersRun): Promise<PeersReport> {
       workloads,
       fresh: fresh ?? [],
       failover,
+      frozenFailover,
       growth: [growth.locks, growth.groups].filter((each) => each !== null),
       million,
       targets: targetRows({

@@ -48,7 +48,7 @@ export interface Failure {
   readonly message: string;
 }
 
-/** How long locks were unavailable after a leader was killed. */
+/** How long locks were unavailable after a leader was killed or frozen. */
 export interface FailoverRow {
   readonly system: string;
   readonly title: string;
@@ -84,6 +84,7 @@ export interface PeersReport {
   /** Paxlock without a warm-up. */
   readonly fresh: readonly Workload[];
   readonly failover: readonly FailoverRow[];
+  readonly frozenFailover: readonly FailoverRow[];
   readonly growth: readonly Growth[];
   readonly million: Million | null;
   readonly targets: readonly TargetRow[];

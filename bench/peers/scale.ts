@@ -15,7 +15,7 @@ export interface PeersScale {
   /** The number of concurrent client processes. Use more than one only in runs that do not check targets. */
   readonly clientsAtOnce: number;
   readonly failover: {
-    readonly trials: number;
+    readonly trials: { readonly killed: number; readonly frozen: number };
     readonly workers: number;
     readonly warmUpMs: number;
   };
@@ -60,7 +60,7 @@ export const FULL_SCALE: PeersScale = {
     contended: { kind: "contended", workers: 1_500, locks: 15, holdMs: 0, ...FRESH },
   },
   clientsAtOnce: 1,
-  failover: { trials: 5, workers: 60, warmUpMs: 1_000 },
+  failover: { trials: { killed: 5, frozen: 3 }, workers: 60, warmUpMs: 1_000 },
   growth: {
     workers: 100,
     duration: { warmUpMs: 1_000, measureMs: 2_500 },
@@ -99,6 +99,6 @@ export const SHORT_SCALE: PeersScale = {
     contended: { kind: "contended", workers: 12, locks: 3, holdMs: 0, ...MOMENT },
   },
   clientsAtOnce: 4,
-  failover: { trials: 1, workers: 6, warmUpMs: 0 },
+  failover: { trials: { killed: 1, frozen: 1 }, workers: 6, warmUpMs: 0 },
   growth: { workers: 10, duration: MOMENT, locks: [100, 1_000], groups: [1, 4] },
 };

@@ -19,6 +19,11 @@ export function peersText(report: PeersReport): string {
       `### Time without a lock after kill -9 of the leader\n\n${failoverTable(report.failover)}`,
     );
   }
+  if (report.frozenFailover.length > 0) {
+    sections.push(
+      `### Time without a lock after the leader freezes\n\n${failoverTable(report.frozenFailover)}`,
+    );
+  }
   if (report.growth.length > 0) {
     sections.push(`### Scaling costs, server CPU ms per 1,000 pairs\n\n${growthTable(report)}`);
   }

@@ -70,7 +70,6 @@ export interface Demand {
   readonly workers: number;
   /** Pairs per second. One that finds no free worker is skipped. @default as many as possible */
   readonly rate?: number;
-  readonly holdMs?: number;
 }
 
 export interface Counts {
@@ -120,19 +119,17 @@ export class Load {
   }
 
   #start(): void {
-    const { route, holdMs } = this.demand;
+    const { route } = this.demand;
     const key = `lock:${keys++}`;
     const line = route(key, this.#started++);
     if (line === undefined) throw new Error(`no node serves ${key}`);
     const encoded = `$${key.length}\r\n${key}\r\n`;
     const sentMs = performance.now();
-    const release = (): void => line.send(`${EVALSHA}${encoded}$2\r\nme\r\n`, this.#finish);
     this.#busy += 1;
     line.send(SET + encoded + SET_OPTIONS, (reply) => {
       this.#counts.timesMs.push(performance.now() - sentMs);
-      if (reply !== "+OK") this.#finish(reply);
-      else if (holdMs === undefined) release();
-      else setTimeout(release, holdMs);
+      if (reply === "+OK") line.send(`${EVALSHA}${encoded}$2\r\nme\r\n`, this.#finish);
+      else this.#finish(reply);
     });
   }
 

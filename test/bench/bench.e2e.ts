@@ -164,7 +164,7 @@ suite(
           "all on one node",
           "adding nodes",
           "six nodes",
-          "500",
+          ...["direct", "deployed"].flatMap((one) => [`${one}, simple lock`, `${one}, Lua lock`]),
         ])
           assert.match(valueOf(name), /^\d/, name);
         assert.equal(readdirSync(directory), ["growth.svg"]);

@@ -18,8 +18,8 @@ const system = [
   ...(zookeeperService().missing().length > 0 ? [] : ["zookeeper"]),
 ];
 
-async function measure(loop: string, topology: string) {
-  const plan = readPlan({ system, loop: [loop], topology: [topology], rate: ["20"], seconds: "1" });
+async function measure(loop: string, topology: string, seconds = "1") {
+  const plan = readPlan({ system, loop: [loop], topology: [topology], rate: ["20"], seconds });
   const { rows, failures } = await withTemporaryDirectory((directory) =>
     measureDeployments({ directory, plan, rounds: 1, short: true, progress: () => undefined }),
   );
@@ -64,10 +64,13 @@ suite(
     });
 
     test("no system bypasses the delayed links", async () => {
-      const rows = await measure("open", "regions");
-      assert.is(rows.length, 2 * system.length);
-      for (const row of rows)
-        assert.ok(row.medianMs.min >= 30 && row.medianMs.max < Infinity, JSON.stringify(row));
+      const rows = await measure("open", "regions", "2");
+      assert.is(rows.length, system.length);
+      for (const row of rows) {
+        assert.is(row.hosts.length, 3);
+        for (const { medianMs } of row.hosts)
+          assert.ok(medianMs >= 30 && medianMs < Infinity, JSON.stringify(row));
+      }
     });
   },
   { timeoutMs: 600_000, needs: ["go", "cc", "java", "javac", "mvn"] },

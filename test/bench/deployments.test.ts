@@ -4,7 +4,7 @@ import * as assert from "uvu/assert";
 import { deployedCostTable, summarizeCosts } from "../../bench/cost/deployed-results.ts";
 import type { Sample } from "../../bench/deployments/load.ts";
 import { planError, readPlan } from "../../bench/deployments/plan.ts";
-import { deploymentsText, summarizeSamples } from "../../bench/deployments/results.ts";
+import { deploymentsText, loadName, summarizeSamples } from "../../bench/deployments/results.ts";
 import { isTrendFlat } from "../../bench/peers/warm-up.ts";
 import { suite } from "../support/suite.ts";
 
@@ -20,16 +20,59 @@ function sample(arrived: number, completed = arrived, succeeded = arrived): Samp
     agentCpuSeconds: 0.25,
     clientCpuSeconds: 0,
     residentBytes: 0,
-    roundTripMs: 2.5,
+    parts: [],
+    roundTripsMs: [2.5],
+    hasRemoteAgent: false,
     hasLeaderChanged: false,
   };
 }
 
+const EMPTY = { titles: [], rows: [], proxyReason: null, stillRising: [], failures: [] };
+const AT_ALL = { lock: "simple", at: "all", rate: 500 } as const;
+
+/** Each host has 500 pairs: ten take its p99, and the others its median. */
+function hostsRow(system: string, ...hosts: (readonly [medianMs: number, p99Ms: number])[]) {
+  const parts = hosts.map(([medianMs, p99Ms]) => ({
+    ...sample(500),
+    acquireMs: Array.from({ length: 500 }, (_, index) => (index < 10 ? p99Ms : medianMs)),
+  }));
+  const result = summarizeSamples([{ ...sample(1_500), parts }]);
+  return { topology: "regions", system, load: AT_ALL, ...result } as const;
+}
+
 suite("bench/deployments", (test) => {
+  test("the verdict compares the median and the p99 at each host", () => {
+    const etcd = hostsRow("etcd-tls", [33, 40], [65, 80], [65, 80]);
+    const textWith = (p99Ms: number): string => {
+      const ours = hostsRow("paxlock-deployed", [33, p99Ms], [34, 45], [35, 46]);
+      return deploymentsText({ ...EMPTY, rows: [ours, etcd] }, 0);
+    };
+    assert.match(textWith(40), "33.0, p99 40.0; 34.0, p99 45.0; 35.0, p99 46.0");
+    assert.match(textWith(40), "is no worse than etcd-tls at any host");
+    assert.match(textWith(41), "WORSE than etcd-tls: p99 at the leader's host (41.0 and 40.0 ms).");
+  });
+
+  test("the report says why a proxy delayed the links", () => {
+    assert.not.match(deploymentsText(EMPTY, 0), "proxy");
+    assert.match(deploymentsText({ ...EMPTY, proxyReason: "no root" }, 0), /a proxy.*no root/);
+  });
+
+  test("--lock and --workers select cases of the closed loop", () => {
+    const { stages } = readPlan({
+      loop: ["closed"],
+      lock: ["queued", "Redisson"],
+      workers: ["500"],
+    });
+    assert.equal(
+      stages.flatMap(({ loads }) => loads.map(loadName)),
+      ["queued lock, 500 workers"],
+    );
+  });
+
   test("the closed loop runs only on one machine", () => {
     assert.equal(
       readPlan({}).stages.map(({ loads }) => loads.length),
-      [17, 12, 12],
+      [14, 9, 9],
     );
     assert.match(planError({ loop: ["closed"], topology: ["zones"] }, true) ?? "", "machine");
   });
@@ -88,7 +131,7 @@ suite("bench/deployments", (test) => {
       load,
       ...summarizeSamples([sample(20)]),
     } as const;
-    const report = { titles: [], rows: [row], stillRising: [], failures: [] };
-    assert.match(deploymentsText(report, 0.25), /2\.50 \| +3\.25 \| +5\.00/);
+    const report = { ...EMPTY, rows: [row] };
+    assert.match(deploymentsText(report, 0.25), /2\.50, p99 2\.50 \| +3\.25 \| +5\.00/);
   });
 });

@@ -3,6 +3,7 @@
 import * as assert from "uvu/assert";
 import { withResults } from "../../bench/manual/page.ts";
 import type { Report } from "../../bench/results.ts";
+import { summarize } from "../../bench/statistics.ts";
 import { suite } from "../support/suite.ts";
 
 const PAGE = ["memory", "tenants", "isolation"]
@@ -36,7 +37,66 @@ const rounds = [3, 9, 4].map((p99Ms) => ({
 const tenants = [{ workload: "scans", groups: 8, hasRate: false, rounds }];
 const filled = (): string => withResults(PAGE, [report({ memory }), report({ tenants })]);
 
+const COMPARISON = ["closed-loop", "open-loop", "failover", "comparison"]
+  .map((name) => `<!-- bench: ${name} -->\n<!-- /bench -->\n`)
+  .join("");
+const deployed = {
+  system: "paxlock-deployed",
+  pairsPerSecond: summarize([6_585]),
+  medianMs: summarize([7.5]),
+  p99Ms: 21.5,
+  serverMicros: 143,
+  agentMicros: 26,
+  residentBytes: 549e6,
+  remarks: [],
+};
+const deploymentsOf = (row: object, proxyReason: string | null = null) => ({
+  deployments: { rows: [{ ...deployed, ...row }], proxyReason, stillRising: [], failures: [] },
+});
+const closed = deploymentsOf({ topology: "machine", load: { lock: "simple", workers: 100 } });
+const regions = {
+  topology: "regions",
+  load: { lock: "simple", rate: 500 },
+  hosts: [33.5, 35.5, 34.5].map((medianMs) => ({ medianMs, p99Ms: medianMs + 10 })),
+};
+const gapsOf = (...gapsMs: number[]) => [
+  { system: "paxlock", title: "Paxlock", worstMs: summarize(gapsMs), failedAttempts: 0 },
+];
+const peers = { failures: [], failover: gapsOf(50, 80, 120), frozenFailover: gapsOf(790) };
+const compared = (...results: object[]): string => withResults(COMPARISON, results.map(report));
+
 suite("bench/manual", (test) => {
+  test("each median has its p99, and the README repeats the manual's results", () => {
+    const page = compared(closed, deploymentsOf(regions), { peers });
+    for (const text of [
+      "| simple lock, 100 workers | Paxlock, deployed | 6,585 | 7.50 (21.5) | 143 + 26 | 549 |",
+      "| regions, 500 | Paxlock, deployed | 33.5 (43.5) | 35.5 (45.5) | 34.5 (44.5) |",
+      "| Paxlock | 80 (120) ms; 0 | 790 (790) ms; 0 |",
+      "as recommended | 6,585 | not measured |",
+      "regions 30 ms apart | 33.5–35.5 (43.5–45.5) ms | not measured |",
+      "leader killed | 80 (120) ms |",
+      "leader frozen | 790 (790) ms |",
+      "of 0.9.0 (commit 0123abcd)",
+    ])
+      assert.match(page, text);
+    assert.not.match(page, "proxy");
+  });
+
+  test("the manual and the README both say if a proxy delayed the links", () => {
+    const page = compared(closed, deploymentsOf(regions, "no root"), { peers });
+    assert.is(page.match(/A proxy/g)?.length, 2);
+  });
+
+  test("the README's comparison needs all its runs, from one commit and machine", () => {
+    const open = deploymentsOf(regions);
+    assert.throws(() => compared(closed, open), /name their files together/);
+    const versions = { node: "v20.1.0", paxlock: "0.9.0", commit: "4567cdef" };
+    assert.throws(() => compared(closed, open, { peers, versions }), /one commit and machine/);
+    const machine = { processor: "CPU", cores: 4, memoryGigabytes: 8 };
+    assert.throws(() => compared(closed, open, { peers, machine }), /one commit and machine/);
+    assert.is(compared({ memory }), COMPARISON);
+  });
+
   test("a table has its values, command, versions, commit and date, but no path", () => {
     assert.match(
       filled(),

@@ -129,10 +129,11 @@ suite(
           ["pairs-1", "pairs-10", "contended-0", "contended-50", "held"],
         );
         const clusters = new Set<string>(takers.map(({ service }) => service));
-        assert.equal(
-          peers.failover.map(({ system }) => system),
-          ["paxlock", "etcd", "zookeeper"].filter((id) => clusters.has(id)),
-        );
+        for (const rows of [peers.failover, peers.frozenFailover])
+          assert.equal(
+            rows.map(({ system }) => system),
+            ["paxlock", "etcd", "zookeeper"].filter((id) => clusters.has(id)),
+          );
         assert.equal(
           peers.fresh.map(({ id }) => id),
           ["fresh-pairs-10", "fresh-contended-0"],

@@ -66,6 +66,7 @@ function report(changes: Partial<PeersReport> = {}): PeersReport {
     workloads: [],
     fresh: [],
     failover: [],
+    frozenFailover: [],
     growth: [],
     million: null,
     targets: [],

@@ -1,6 +1,6 @@
 /** `paxlock agent` as a child process, and what its log says. */
 import { present } from "../../src/base/assert.ts";
-import { ManagedProcess } from "./managed-process.ts";
+import { ManagedProcess, type SpawnOptions } from "./managed-process.ts";
 import { paxlockCommand } from "./paxlock-process.ts";
 import { freePort } from "./ports.ts";
 
@@ -18,14 +18,21 @@ export interface AgentOptions {
 export class AgentProcess extends ManagedProcess {
   readonly port: number;
 
-  constructor({ nodes, args = [], root }: AgentOptions, port: number) {
+  /** `wrap` can run the agent through another program. */
+  constructor(
+    { nodes, args = [], root }: AgentOptions,
+    port: number,
+    wrap = (launch: SpawnOptions) => launch,
+  ) {
     const list = nodes.map((node) => (typeof node === "number" ? `127.0.0.1:${node}` : node));
     super(
-      paxlockCommand(
-        ["agent", "--port", String(port), "--address", list.join(), ...args],
-        {},
-        undefined,
-        root,
+      wrap(
+        paxlockCommand(
+          ["agent", "--port", String(port), "--address", list.join(), ...args],
+          {},
+          undefined,
+          root,
+        ),
       ),
     );
     this.port = port;

@@ -16,7 +16,7 @@ import { commandSyntax } from "./command-syntax.ts";
 import { DEPENDENCY_REASONS, DEV_DEPENDENCY_REASONS } from "./dependency-reasons.ts";
 import { readMarkdown } from "./markdown.ts";
 import { README, readPages, type Pages } from "./pages.ts";
-import { QUOTED_FIGURES, unbroken } from "./quoted-figures.ts";
+import { QUOTED_FIGURES, unbroken, unsupportedResults } from "./quoted-figures.ts";
 import {
   commandTables,
   documentedLimits,
@@ -357,6 +357,13 @@ suite("tidy/docs: references", (test) => {
     ]);
 
     assert.equal(wrong, []);
+  });
+
+  test("the README's comparison has only results and commits of the manual", () => {
+    const benchmarks = readText("docs/benchmarks.md");
+    assert.equal(unsupportedResults(readme, benchmarks), []);
+    const planted = readme.replace("<!-- /bench -->", "9,876,543 at 0123abcd <!-- /bench -->");
+    assert.equal(unsupportedResults(planted, benchmarks), ["9,876,543", "0123abcd"]);
   });
 
   test("benchmark results come with command, commit, date and machine", () => {

@@ -1,5 +1,6 @@
 // The load generator of the deployments benchmark. Its arguments are flags and the servers' addresses.
-// It prints the line "mark" at both ends of the measured window, and then its result as JSON.
+// It prints the line "ready" once it is connected, and waits for a line of input. It then prints the line "mark" at
+// both ends of the measured window, and its result as JSON.
 package main
 
 import (
@@ -159,6 +160,9 @@ func main() {
 		r.lockers = append(r.lockers, connection)
 	}
 	r.prepare(max(*workers, len(r.lockers)))
+	fmt.Println("ready")
+	_, err := os.Stdin.Read(make([]byte, 1))
+	check(err)
 	r.start = time.Now().Add(leadIn)
 	r.end = r.start.Add(*window)
 	for worker := range *workers {

@@ -43,6 +43,8 @@ function version(): string {
 }
 
 interface Ports {
+  /** The host of the quorum and election ports. @default 127.0.0.1 */
+  readonly host?: string;
   readonly client: number;
   readonly quorum: number;
   readonly election: number;
@@ -125,7 +127,8 @@ export function configureZookeeper(data: string, index: number, all: readonly Po
   mkdirSync(data, { recursive: true });
   writeFileSync(join(data, "myid"), `${index + 1}\n`);
   const servers = all.map(
-    ({ quorum, election }, other) => `server.${other + 1}=127.0.0.1:${quorum}:${election}`,
+    ({ host = "127.0.0.1", quorum, election }, other) =>
+      `server.${other + 1}=${host}:${quorum}:${election}`,
   );
   const lines = [
     `dataDir=${data}`,

@@ -1,0 +1,152 @@
+/** Thousands of connections that acquire locks, hold them for a fixed time, and go on after errors. */
+import { connect, type Socket } from "node:net";
+import { LOCKS, type LockName } from "./locks.ts";
+
+/** Counts as the reply to each request that a closed connection leaves unanswered. */
+const CLOSED = "-closed";
+
+export interface Demand {
+  readonly lock: LockName;
+  /** Acquisitions per second, whatever the backlog. Null keeps one outstanding on each connection. */
+  readonly rate: number | null;
+}
+
+export interface Counts {
+  /** The time from the scheduled start to each grant. */
+  readonly grantsMs: number[];
+  /** Failed acquisitions and releases, by the first word of their replies. */
+  readonly errors: Record<string, number>;
+}
+
+/** A pipelined connection for commands whose reply is one line. It reconnects for the next command. */
+class Connection {
+  readonly #port: number;
+  readonly #waiting: ((reply: string) => void)[] = [];
+  #socket: Socket | null = null;
+  /** The number of acquisitions without a reply. */
+  acquiring = 0;
+
+  constructor(port: number) {
+    this.#port = port;
+  }
+
+  send(command: string, done: (reply: string) => void): void {
+    this.#waiting.push(done);
+    (this.#socket ??= this.#open()).write(command, "latin1");
+  }
+
+  close(): void {
+    this.#waiting.length = 0;
+    this.#socket?.destroy();
+  }
+
+  #open(): Socket {
+    let rest = "";
+    return connect({ port: this.#port, host: "127.0.0.1", noDelay: true })
+      .on("data", (chunk: Buffer) => {
+        const replies = (rest + chunk.toString("latin1")).split("\r\n");
+        rest = replies.pop() ?? "";
+        for (const reply of replies) this.#waiting.shift()?.(reply);
+      })
+      .on("error", () => undefined)
+      .on("close", () => {
+        this.#socket = null;
+        for (const done of this.#waiting.splice(0)) done(CLOSED);
+      });
+  }
+}
+
+interface Hold {
+  readonly connection: Connection;
+  readonly release: string;
+  readonly untilMs: number;
+}
+
+export class PeakLoad {
+  readonly #connections: readonly Connection[];
+  readonly #holdMs: number;
+  readonly #timer = setInterval(() => this.#tick(), 1);
+  /** In the order of their ends. */
+  readonly #holds: Hold[] = [];
+  #demand: Demand | null = null;
+  #nextMs = 0;
+  #started = 0;
+  #counts: Counts = { grantsMs: [], errors: {} };
+
+  constructor(ports: readonly number[], connections: number, holdMs: number) {
+    this.#connections = Array.from(
+      { length: connections },
+      (_, index) => new Connection(ports[index % ports.length] ?? NaN),
+    );
+    this.#holdMs = holdMs;
+  }
+
+  /** Opens the connections one after the other, so that no listener's backlog overflows. */
+  async open(): Promise<void> {
+    for (const [index, connection] of this.#connections.entries()) {
+      const reply = await new Promise<string>((resolve) => connection.send("PING\r\n", resolve));
+      if (reply !== "+PONG") throw new Error(`connection ${index + 1}: ${reply}`);
+    }
+  }
+
+  offer(demand: Demand): void {
+    this.#demand = demand;
+    this.#nextMs = performance.now();
+    if (demand.rate !== null) return;
+    for (const connection of this.#connections) this.#refill(connection);
+  }
+
+  /** Returns the results since the last call. */
+  take(): Counts {
+    const counts = this.#counts;
+    this.#counts = { grantsMs: [], errors: {} };
+    return counts;
+  }
+
+  [Symbol.dispose](): void {
+    clearInterval(this.#timer);
+    for (const connection of this.#connections) connection.close();
+  }
+
+  #tick(): void {
+    const nowMs = performance.now();
+    const demand = this.#demand;
+    for (; demand?.rate && this.#nextMs <= nowMs; this.#nextMs += 1_000 / demand.rate) {
+      const connection = this.#connections[this.#started % this.#connections.length];
+      if (connection !== undefined) this.#acquire(connection, demand.lock, this.#nextMs);
+    }
+    const firstHeld = this.#holds.findIndex(({ untilMs }) => untilMs > nowMs);
+    for (const { connection, release } of this.#holds.splice(
+      0,
+      firstHeld < 0 ? Infinity : firstHeld,
+    ))
+      connection.send(release, this.#succeeded);
+  }
+
+  #refill(connection: Connection): void {
+    if (this.#demand?.rate === null && connection.acquiring === 0)
+      this.#acquire(connection, this.#demand.lock, performance.now());
+  }
+
+  #acquire(connection: Connection, lock: LockName, scheduledMs: number): void {
+    const key = `lock:${this.#started++}`;
+    connection.acquiring += 1;
+    connection.send(LOCKS[lock].acquire(key), (reply) => {
+      connection.acquiring -= 1;
+      if (this.#succeeded(reply)) {
+        const nowMs = performance.now();
+        this.#counts.grantsMs.push(nowMs - scheduledMs);
+        const release = LOCKS[lock].release(key);
+        this.#holds.push({ connection, release, untilMs: nowMs + this.#holdMs });
+      }
+      this.#refill(connection);
+    });
+  }
+
+  readonly #succeeded = (reply: string): boolean => {
+    if (reply === "+OK" || reply === ":1") return true;
+    const code = /^-(\S+)/.exec(reply)?.[1] ?? `reply ${reply}`;
+    this.#counts.errors[code] = (this.#counts.errors[code] ?? 0) + 1;
+    return false;
+  };
+}

@@ -1,0 +1,40 @@
+/** The results of the peak benchmark, for the report and the manual. */
+import { withP99, type Table } from "../manual/table.ts";
+import { thousands } from "../report.ts";
+import type { Counts, Demand } from "./load.ts";
+
+export interface PeakRow extends Demand, Pick<Counts, "errors"> {
+  readonly system: string;
+  readonly seconds: number;
+  /** Grants per second. */
+  readonly served: number;
+  /** Null without a grant. */
+  readonly latency: { readonly medianMs: number; readonly p99Ms: number } | null;
+  readonly nodeCores: number;
+  readonly agentCores: number;
+  /** The resident memory of all nodes and agents. */
+  readonly startBytes: number;
+  readonly endBytes: number;
+}
+
+export function peakCells(row: PeakRow): string[] {
+  const { system, lock, rate, served, latency, errors, nodeCores, agentCores } = row;
+  const failed = Object.entries(errors).map(([code, count]) => `${thousands(count)} ${code}`);
+  return [
+    `${system}, ${lock} lock`,
+    rate === null ? "capacity" : thousands(rate),
+    thousands(served),
+    latency === null ? "" : withP99(latency.medianMs, latency.p99Ms),
+    failed.join(", ") || "0",
+    nodeCores.toFixed(2) + (agentCores > 0 ? ` + ${agentCores.toFixed(2)}` : ""),
+    `${thousands(row.startBytes / 1e6)} to ${thousands(row.endBytes / 1e6)}`,
+  ];
+}
+
+export function peakTable(rows: readonly PeakRow[]): Table {
+  return {
+    caption: `Each row covers ${Math.round(rows[0]?.seconds ?? 0)} seconds, and counts locks per second. The last row of each system offers twice its capacity. Times are those of granted locks. The agents' cores follow the plus sign. Memory is that of all nodes and agents, at the start and the end.`,
+    head: ["case", "offered", "served", "median (p99), ms", "errors", "cores", "memory, MB"],
+    rows: rows.map(peakCells),
+  };
+}
