@@ -8,6 +8,7 @@ import type { Socket } from "node:net";
 import { CONNECTION_INPUT_BYTES_MAX } from "../base/limits.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import { errorReply } from "../base/reply.ts";
+import { tenantOf } from "../machine/namespace.ts";
 import type { RequestDecoder } from "../resp/decoder.ts";
 import { CHUNK_OVERHEAD_BYTES } from "../resp/decoder.ts";
 import { readDirectly } from "../transport/direct-io.ts";
@@ -17,6 +18,7 @@ import type { ConnectionOutput, OutputOwner } from "./connection-output.ts";
 import { OUTPUT_PAUSE_BYTES } from "./connection-output.ts";
 import type { HeavyTotal } from "./heavy-window.ts";
 import { HeavyWindow } from "./heavy-window.ts";
+import { InputLag } from "./input-lag.ts";
 import type { Intake, IntakeClient } from "./intake.ts";
 import type { PendingReply } from "./reply-queue.ts";
 import type { ClientSession } from "./session.ts";
@@ -47,6 +49,8 @@ export const PAUSE = {
   backPressure: 1 << 5,
   /** The client has sent SHUTDOWN. This pause never ends. */
   shutdown: 1 << 6,
+  /** The held command waits for its turn in the fair queue. */
+  fairQueue: 1 << 7,
 } as const;
 
 /** The pauses that keep a connection open after its client has closed, so that the buffered commands still run. */
@@ -119,6 +123,10 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
   /** The size of the commands queued since MULTI, and of the watched keys. */
   queuedBytes = 0;
   #running = false;
+  /** Null unless buffered commands wait for the node. */
+  #lag: InputLag | null = null;
+  /** The commands that end at or before this input offset have waited too long. */
+  #overdueThrough = 0;
   readonly #owner: Owner;
   readonly #host: InputHost<Owner>;
   readonly #socket: Socket;
@@ -169,6 +177,17 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
   /** The memory for the commands that have not started. */
   get memoryBytes(): number {
     return this.#decoder.memoryBytes + (this.#postponed === null ? 0 : this.commandBytes);
+  }
+
+  /** True if the command being dispatched has waited too long to start on an overloaded node. */
+  get isOverdue(): boolean {
+    if (this.#overdueThrough > 0 && this.#offset <= this.#overdueThrough) return true;
+    return this.#host.intake.rejects(this);
+  }
+
+  /** The input offset at which the last decoded command ends. */
+  get #offset(): number {
+    return this.#owner.session.inputBytes - this.#decoder.bufferedBytes;
   }
 
   get isReadFirst(): boolean {
@@ -233,8 +252,13 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     this.#awaitsReplies = awaitsReplies;
   }
 
+  /** Records that the held command waits in the fair queue. */
+  queuesFairly(): void {
+    this.pausedBy |= PAUSE.fairQueue;
+  }
+
   release(): void {
-    this.pausedBy &= ~PAUSE.heldBack;
+    this.pausedBy &= ~(PAUSE.heldBack | PAUSE.fairQueue);
     this.runPostponedIfDue();
   }
 
@@ -293,6 +317,7 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     this.#countQueued(0);
     this.window.close();
     this.#host.intake.leave(this);
+    this.#endLag();
     this.#decoder.discard();
     this.dropPostponed();
     const blocker = this.blocker;
@@ -375,6 +400,8 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     ) {
       if (!isExempt && this.#mustWaitForTurn()) break;
       isExempt = false;
+      if (this.#lag?.starts(this.#offset, this.chunkAtMs) === true && !this.isResending)
+        this.#overdueThrough = this.#owner.session.inputBytes;
       // AUTH, RESET and CONFIG SET, even by another client, can change the limits for the next command.
       decoder.authenticated = this.#owner.isLoggedIn;
       const buffered = decoder.bufferedBytes;
@@ -387,6 +414,7 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
       this.#host.dispatch(args, this.#owner);
     }
     this.#running = false;
+    if (this.pausedBy !== 0 || this.#lag !== null) this.#updateLag();
     const { transaction, watched } = this.#owner.session;
     const queuedBytes = (transaction?.bytes ?? 0) + (watched?.bytes ?? 0);
     if (queuedBytes !== this.queuedBytes) this.#countQueued(queuedBytes);
@@ -398,6 +426,27 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     // A command that blocks after its client has closed must not receive a lock or an element later.
     if ((this.pausedBy & PAUSE.blocked) !== 0) this.#lifecycle.kill();
     else if ((this.pausedBy & DELAYS_CLOSE) === 0) this.#lifecycle.end();
+  }
+
+  #updateLag(): void {
+    if (this.#decoder.bufferedBytes === 0 || !this.#waitsForNode) return this.#endLag();
+    const { db, inputBytes } = this.#owner.session;
+    this.#lag ??= new InputLag(this.#host.intake.lag, tenantOf(db), this.chunkAtMs);
+    this.#lag.arrived(inputBytes, this.chunkAtMs);
+  }
+
+  /** False for the waits that do not depend on the load, such as a blocked command or a tenant's RATE. */
+  get #waitsForNode(): boolean {
+    const { pausedBy } = this;
+    if (this.#lifecycle.isClosed || (pausedBy & PAUSE.blocked) !== 0) return false;
+    if ((pausedBy & PAUSE.heldBack) !== 0) return (pausedBy & PAUSE.fairQueue) !== 0;
+    const pauses = PAUSE.heavyWindow | PAUSE.postponed | PAUSE.staleInput;
+    return (pausedBy & pauses) !== 0 || this.#host.intake.isWaiting(this);
+  }
+
+  #endLag(): void {
+    this.#lag?.end();
+    this.#lag = null;
   }
 
   #nextCommand(): string[] | null {

@@ -195,11 +195,6 @@ export class Connection implements ReplyOwner, Subscriber, AnonymousClient {
     return this.lifecycle.hasLeft;
   }
 
-  /** True if the command being dispatched has waited too long to start on an overloaded node; see `Intake`. */
-  get isOverdue(): boolean {
-    return this.#host.intake.rejects(this.input);
-  }
-
   /** The monotonic time at which the current command was read. */
   get commandAtMs(): number {
     return this.input.chunkAtMs;

@@ -177,13 +177,14 @@ export class Dispatcher {
     const { tracking } = session;
     if (tracking !== null) connection.tracked = tracking.command(this.#tracking);
     let plan = connection.hasLeft ? CLIENT_LEFT : this.#plan(args, connection);
-    if (connection.isOverdue) plan = this.#shed(plan, OVERLOADED, connection);
+    if (connection.input.isOverdue) plan = this.#shed(plan, OVERLOADED, connection);
     else if (this.#node.health.refusesRequests) plan = this.#shed(plan, DEGRADED, connection);
     // Plain operations are never audited. Excluding them first saves lock commands a lookup.
     const mayAdminister =
       plan.kind !== "operation" && plan !== CLIENT_LEFT && plan !== OVERLOADED && plan !== DEGRADED;
     if (mayAdminister) plan = this.#audited(plan, args, connection);
-    const verdict = this.#traffic.admit(plan, connection);
+    // In the fair queue, a rejection would wait as long as the command, and the backlog would never shrink.
+    const verdict = plan === OVERLOADED ? null : this.#traffic.admit(plan, connection);
     if (verdict === null) this.#start(plan, args, connection);
     else if (typeof verdict === "function") verdict(this.#starter(plan, args, connection));
     else connection.reply(verdict, args);

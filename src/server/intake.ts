@@ -9,11 +9,14 @@
  *                                      └─▶ waited too long ─▶ commands get TRYAGAIN
  *
  * Each iteration uses its budget before it rejects anything, so an overloaded node keeps doing useful work. A few deep
- * pipelines, such as a bulk load, get their turns quickly and are only slowed down.
+ * pipelines, such as a bulk load, get their turns quickly and are only slowed down. `InputLag` applies the same time
+ * limit to commands that wait in other places.
  */
 import type { Millis } from "../base/ids.ts";
 import type { Clock, Scheduler } from "../base/ports.ts";
 import { AcceptBacklog } from "./accept-backlog.ts";
+import type { LagTotal } from "./input-lag.ts";
+import { STEP_MS_MAX } from "./input-lag.ts";
 
 /** The most commands that start per event loop iteration, or in a row from one connection. They fill one log entry. */
 export const INTAKE_COMMANDS_MAX = 4_096;
@@ -23,9 +26,6 @@ const REJECTIONS_MAX = 4 * INTAKE_COMMANDS_MAX;
 
 /** The fraction of the request timeout for which a command may wait to start. The rest is left for replication. */
 const WAIT_PART = 0.4;
-
-/** The most that one event loop iteration adds to a waiting time. A longer iteration is a process pause, not overload. */
-const ITERATION_MS_MAX = 1_000;
 
 /** The input that all waiting connections together may buffer. Each can buffer at least one read. */
 const BUFFERED_BYTES_MAX = 64 * 1024 * 1024;
@@ -47,9 +47,9 @@ export class Intake {
   /** Returns true while the disks or other nodes are the bottleneck, so that further commands would only time out. */
   isBacklogged = (): boolean => false;
   readonly backlog: AcceptBacklog;
+  readonly lag: LagTotal;
   readonly #clock: Clock;
   readonly #scheduler: Scheduler;
-  readonly #waitMsMax: Millis;
   /** The waiting connections and since when they wait, oldest first. */
   readonly #waiting = new Map<IntakeClient, Millis>();
   /** The connections whose new input waits only for the {@link backlog}, and since when. */
@@ -69,7 +69,7 @@ export class Intake {
   ) {
     this.#clock = ports.clock;
     this.#scheduler = ports.scheduler;
-    this.#waitMsMax = requestTimeoutMs * WAIT_PART;
+    this.lag = { waitMsMax: requestTimeoutMs * WAIT_PART, crowds: new Map() };
     this.backlog = new AcceptBacklog(ports, () => this.#endYield());
   }
 
@@ -150,9 +150,9 @@ export class Intake {
   #giveTurns(): void {
     this.#started = 0;
     const nowMs = this.#clock.monotonicMs();
-    if (nowMs - this.#servedMs > ITERATION_MS_MAX) this.#discountPause(nowMs);
+    if (nowMs - this.#servedMs > STEP_MS_MAX) this.#discountPause(nowMs);
     this.#servedMs = nowMs;
-    const lateMs = nowMs - this.#waitMsMax;
+    const lateMs = nowMs - this.lag.waitMsMax;
     let rejected = 0;
     for (const [client, sinceMs] of this.#waiting) {
       if (client.isReadFirst) continue;
@@ -164,7 +164,7 @@ export class Intake {
 
   #discountPause(nowMs: Millis): void {
     for (const [client, sinceMs] of this.#waiting) {
-      const pausedMs = nowMs - Math.max(sinceMs, this.#servedMs) - ITERATION_MS_MAX;
+      const pausedMs = nowMs - Math.max(sinceMs, this.#servedMs) - STEP_MS_MAX;
       if (pausedMs > 0) this.#waiting.set(client, sinceMs + pausedMs);
     }
   }

@@ -4,12 +4,14 @@ import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
 import { setImmediate as settle } from "node:timers/promises";
 import * as assert from "uvu/assert";
+import { FIRST_TENANT_DATABASE } from "../../src/base/limits.ts";
 import type { Clock } from "../../src/base/ports.ts";
 import { OK } from "../../src/base/reply.ts";
 import { loadConfiguration } from "../../src/config/load.ts";
 import { Settings } from "../../src/config/settings.ts";
 import type { RoutedSink } from "../../src/router/lane.ts";
 import { Dispatcher } from "../../src/server/dispatcher.ts";
+import { DEEP_PIPELINES_MAX } from "../../src/server/input-lag.ts";
 import { INTAKE_COMMANDS_MAX } from "../../src/server/intake.ts";
 import { Server } from "../../src/server/server.ts";
 import { fakeServer } from "../commands/fakes.ts";
@@ -17,6 +19,10 @@ import { encodeCommand } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
 
 const SET = encodeCommand(["SET", "k", "owner", "NX", "PX", "1000"]);
+/** Like a script, it counts in the connection's window of heavy commands. */
+const HEAVY = encodeCommand(["SET", "k", "owner", "GET"]);
+/** It is not heavy, but the fair queue starts only a few hundred at once. */
+const LARGE = encodeCommand(["SET", "k", "x".repeat(8_192)]);
 const PING = encodeCommand(["PING"]);
 const REJECTED = "-TRYAGAIN this node is overloaded and did not run the command; retry in a moment";
 /** With the default request timeout. */
@@ -97,10 +103,11 @@ class Stage {
     this.server.serve(1, dispatcher.dispatch.bind(dispatcher), () => isAlone);
   }
 
-  connect(count: number): [Client, ...Client[]] {
+  connect(count: number, db = 0): [Client, ...Client[]] {
     return Array.from({ length: count }, () => {
       const client = new Client({ allowHalfOpen: true });
       this.server.attach(client as unknown as Socket, { user: "default", address: "" });
+      Object.assign([...this.server.connections()].at(-1)?.session ?? {}, { db });
       return client;
     }) as [Client, ...Client[]];
   }
@@ -176,6 +183,50 @@ suite("server/overload", (test) => {
     await stage.drain(clients, 500);
     assert.ok(stage.nowMs > 2 * WAIT_MS_MAX);
     assert.is(count(clients, "+OK"), 50_000);
+  });
+
+  for (const [place, command] of [
+    ["their window of heavy commands", HEAVY],
+    ["the fair queue", LARGE],
+  ] as const) {
+    test(`many connections that wait for ${place} get replies in bounded time`, async () => {
+      const stage = new Stage();
+      const clients = stage.connect(300, FIRST_TENANT_DATABASE);
+      const [slowMs, batch, rounds] = [600, 3, 14];
+      for (let round = 1; round <= rounds; round += 1) {
+        const before = stage.started;
+        for (const client of clients) client.send(command, batch);
+        await stage.iterate(slowMs);
+        const started = stage.started - before;
+        assert.ok(round < 4 || started >= 100, `${started} writes in round ${round}`);
+        const unanswered = Math.max(...clients.map(({ sent, replies }) => sent - replies.length));
+        const oldestMs = (unanswered / batch) * slowMs;
+        assert.ok(oldestMs <= WAIT_MS_MAX + 4 * slowMs, `${oldestMs} ms in round ${round}`);
+      }
+      await stage.drain(clients, 1);
+      assert.is(count(clients, "+OK"), stage.started);
+      assert.is(count(clients, REJECTED), clients.length * batch * rounds - stage.started);
+      assert.is(stage.server.intake.lag.crowds.get(FIRST_TENANT_DATABASE)?.size, 0);
+    });
+  }
+
+  test("a few deep pipelines of heavy commands are not rejected, even while another tenant's are", async () => {
+    const stage = new Stage();
+    const few = stage.connect(DEEP_PIPELINES_MAX, FIRST_TENANT_DATABASE);
+    const many = stage.connect(300, FIRST_TENANT_DATABASE + 1);
+    for (const client of [...few, ...many]) client.send(HEAVY, 40);
+    await stage.drain([...few, ...many], 600);
+    assert.is(count(few, "+OK"), 40 * few.length);
+    assert.ok(count(many, REJECTED) > 0);
+  });
+
+  test("one long wait, as for an election, does not make the node reject heavy commands", async () => {
+    const stage = new Stage();
+    const clients = stage.connect(300);
+    for (const client of clients) client.send(HEAVY, 10);
+    await stage.iterate(2 * WAIT_MS_MAX);
+    await stage.drain(clients, 10);
+    assert.is(count(clients, "+OK"), 3_000);
   });
 
   test("a pause of the process does not make the node reject deep pipelines", async () => {

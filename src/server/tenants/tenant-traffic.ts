@@ -220,6 +220,7 @@ export class TenantTraffic implements TenantMeter {
         },
       });
     if (delayMs === 0) {
+      input.queuesFairly();
       enqueue();
       return;
     }
