@@ -513,6 +513,7 @@ export class NodeCore implements NodeContext {
       boot,
       reachableGroups: this.outages.reachableGroups,
       tlsAddress: this.options.clients && tlsAddress(this),
+      hasLinks: (this.options.agents?.()?.counts.links ?? 0) > 0,
       splits: this.routes.foreign.length,
       stampMs: this.stamps.nowMs(),
       quarantined: this.checks.quarantined,

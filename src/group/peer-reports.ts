@@ -28,6 +28,8 @@ export interface NodeReport {
   readonly clients?: ClientReport | null;
   /** The node's TLS address for clients, or an empty string. Undefined from releases before 0.13.0. */
   readonly tlsAddress?: string | undefined;
+  /** True if an agent has a link to the node. Releases before 0.14.0 do not report this. */
+  readonly hasLinks?: boolean;
   /** The node's memory limit for keys and values. */
   readonly stateBytesMax: number;
   /** The request rates of tenants, encoded by `server/tenants/tenant-rates.ts`. */
@@ -80,6 +82,7 @@ export class PeerReports {
       health: parseHealth(fields.get("health")),
       clients: parseClientReport(fields.get("clients")),
       tlsAddress: fields.get("tls-address"),
+      hasLinks: fields.has("has-links"),
       stateBytesMax: stateBytesMax > 0 ? stateBytesMax : Infinity,
       tenantDemand: fields.get("tenant-demand") ?? "",
       activity: fields.get("activity") ?? "",
@@ -214,6 +217,7 @@ export function reportMessage(report: NodeReport): AdminMessage {
   if (report.health !== null) args.push("health", encodeHealth(report.health));
   if (report.clients) args.push("clients", encodeClientReport(report.clients));
   if (report.tlsAddress !== undefined) args.push("tls-address", report.tlsAddress);
+  if (report.hasLinks === true) args.push("has-links", "1");
   if (tenantDemand !== "") args.push("tenant-demand", tenantDemand);
   if (report.activity !== "") args.push("activity", report.activity);
   if (report.fingerprints) args.push("fingerprints", report.fingerprints);

@@ -60,7 +60,11 @@ export interface RouterOptions {
   readonly clientsFull?: () => boolean;
   readonly tenantsIgnoringSelect?: () => readonly string[];
   /** Returns null until the node serves clients. */
-  readonly agents?: () => { summary(): AgentSummary; list(): ListedAgent[] } | null;
+  readonly agents?: () => {
+    readonly counts: { readonly links: number };
+    summary(): AgentSummary;
+    list(): ListedAgent[];
+  } | null;
   /** Returns the total time in which the event loop has not been idle. */
   readonly busyMs?: () => Millis;
   readonly certificates?: () => readonly CertificateStatus[];

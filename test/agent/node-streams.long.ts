@@ -198,6 +198,22 @@ suite("streams on a simulated node", (test) => {
     assert.is(second.text, encodeCommand(["message", "c", "three"]));
   });
 
+  test("a node without an earlier link has the messages that a moving subscriber has missed", () => {
+    const node = new TestNode(3);
+    const first = node.run("SUBSCRIBE c");
+    node.pass(4_000);
+    first.send({ kind: "leave", handle: 1 });
+    node.run(`EVAL "${CALL}" 0 publish c missed`);
+    node.pass(500);
+    const unlinked = node.frontEnds.find((frontEnd) => frontEnd !== node.frontEnd);
+    const second = new TestLink(node, present(unlinked, "the cluster has another node"));
+    second.send(first.resumed());
+    node.pass(500);
+
+    assert.not.ok(second.isStreamClosed);
+    assert.is(second.text, encodeCommand(["message", "c", "missed"]));
+  });
+
   test("a replay cannot be resumed between two copies of a message", () => {
     const node = new TestNode();
     const first = node.run("SUBSCRIBE c", "PSUBSCRIBE c*");

@@ -112,9 +112,9 @@ export class TestLink {
   readonly frames: NodeFrame[] = [];
   readonly socket: SimSocket;
   readonly #node: TestNode;
+  readonly #frontEnd: FrontEnd;
 
-  constructor(node: TestNode) {
-    const { frontEnd } = node;
+  constructor(node: TestNode, frontEnd = node.frontEnd) {
     const splitter = new FrameSplitter(NODE_FRAME_BYTES_MAX);
     const received = (text: string): void => {
       const bytes = Buffer.from(
@@ -127,6 +127,7 @@ export class TestLink {
       );
     };
     this.#node = node;
+    this.#frontEnd = frontEnd;
     this.socket = new SimSocket(frontEnd.process, { received, ended: () => undefined });
     frontEnd.process.post(0, () => frontEnd.acceptRemote(this.socket));
     this.write(Buffer.from(LINK_REQUEST));
@@ -173,10 +174,7 @@ export class TestLink {
   }
 
   write(bytes: Buffer, thenMs = 20): void {
-    this.#node.frontEnd.process.post(
-      0,
-      () => this.socket.destroyed || this.socket.emit("data", bytes),
-    );
+    this.#frontEnd.process.post(0, () => this.socket.destroyed || this.socket.emit("data", bytes));
     this.#node.pass(thenMs);
   }
 }

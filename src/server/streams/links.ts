@@ -78,7 +78,7 @@ export class Links {
   /** The server's busy time at the last flush or report, and when a command last checked it. */
   #reportedBusyMs: Millis = 0;
   #checkedAtMs: Millis = 0;
-  /** Null until the first link, so that a node without agents pays nothing. */
+  /** Null until the first link to any node, so that a cluster without agents pays nothing. */
   #host: LinkHost | null = null;
 
   constructor(core: NodeCore, server: LinkServer) {
@@ -173,6 +173,9 @@ export class Links {
 
   /** Call this once per second. */
   sweep(nowMs: Millis): void {
+    // An agent of another node may come here, and its subscribers then need the messages from before its link.
+    const { members, reports } = this.#core;
+    if (members.some(({ id }) => reports.of(id)?.hasLinks)) this.#host ??= this.#createHost();
     if (this.#host === null) return;
     const { messages } = this.#host;
     messages.sweep(nowMs);

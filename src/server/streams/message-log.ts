@@ -1,6 +1,6 @@
 /**
  * The recent messages of scripts and transactions, from which a resumed subscriber gets those that it has missed. They
- * come from the logs, so every node has the same ones. Only a node that has had a link keeps them.
+ * come from the logs, so every node has the same ones. Nodes keep them only in a cluster that has agents.
  */
 import type { Millis } from "../../base/ids.ts";
 import { REPLAY_BYTES_MAX, REPLAY_MS } from "../../base/limits.ts";
