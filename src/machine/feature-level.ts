@@ -270,6 +270,8 @@ export const FEATURES = {
   finalWaits: 17,
   /** An agent cancels the undelivered waits of its ended connections, and a named pop records how to undo it. */
   endedStreams: 17,
+  /** A logged LOCK.INFO shows a free lock whose waiters are all idle places as free. */
+  idlePlacesFree: 17,
 } as const;
 
 /** The highest feature level that this build supports. */

@@ -1314,7 +1314,8 @@ export class LockMachineTwin {
     const hasOptions = lock !== undefined && hasAny(lock);
     const says = key !== undefined || queue.length > 0 || this.#isDelayedAt(db, name) || hasOptions;
     if (!says && !lock?.lastBreak) return null;
-    const first = queue.find((one) => !this.#isReading || !isIdle(one));
+    const ignoresIdle = this.#isReading || this.#level >= FEATURES.idlePlacesFree;
+    const first = queue.find((one) => !ignoresIdle || !isIdle(one));
     return {
       kind: "map",
       fields: {

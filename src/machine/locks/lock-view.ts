@@ -116,12 +116,13 @@ function modeOf(holders: readonly HolderView[]): string | undefined {
 }
 
 /**
- * Returns the mode of the waiter for which a free lock is reserved. An idle polling client reserves nothing, but it
- * still counts inside a log entry, where a script could store the reply and all releases must agree on it.
+ * Returns the mode of the waiter for which a free lock is reserved. An idle polling client reserves nothing. At
+ * older feature levels it counts inside a log entry, where a script could store the reply.
  */
-function modeOfFreeLock({ reading }: Keyspace, lock: Lock | null): string {
+function modeOfFreeLock({ reading, level }: Keyspace, lock: Lock | null): string {
   const first = lock?.queue?.first() ?? null;
-  return first === null || (first.isIdle && reading) ? "free" : first.mode;
+  const ignoresIdle = reading || level >= FEATURES.idlePlacesFree;
+  return first === null || (first.isIdle && ignoresIdle) ? "free" : first.mode;
 }
 
 function holderMap(keyspace: Keyspace, holder: HolderView): MapReply {
