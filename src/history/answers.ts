@@ -16,12 +16,13 @@ import {
 import type { GroupMarks } from "../base/history-sink.ts";
 import { HISTORY_END_KINDS } from "../base/history-sink.ts";
 import type { WallMillis } from "../base/ids.ts";
-import { shortened } from "../machine/history/event-bytes.ts";
 import { matchesGlob } from "../machine/keyspace/glob.ts";
 import { findClockStep, inOrder } from "./event-order.ts";
+import { omissionWarnings } from "./omitted-holds.ts";
 import { ownerDigest } from "./owner-digest.ts";
 import type { Coverage, HistoryReader, Period } from "./postgres/reader.ts";
 import { NOTABLE_KINDS } from "./postgres/reader.ts";
+import type { Asked } from "./searches.ts";
 import { findEvents, findHolds } from "./searches.ts";
 import { originalBytes, storedText } from "./stored-text.ts";
 
@@ -77,7 +78,12 @@ export async function answerQuestion(
   const queuedMs = (queue?.waiters ?? []).map(({ timeMs }) => timeMs);
   const relevant = { ...period, fromMs: Math.min(period.fromMs, ...queuedMs) };
   const warnings = (await reader.gaps(relevant)).map((gap) => warning("gap", gap.fromMs, gap.toMs));
-  warnings.push(...(await unrecordedWarnings({ ...asked, period: relevant }, keys)));
+  const unrecorded = await unrecordedPeriods(asked, keys);
+  warnings.push(
+    ...unrecorded.filter(
+      (one) => (one.fromMs ?? 0) <= relevant.toMs && (one.toMs ?? Infinity) >= relevant.fromMs,
+    ),
+  );
   if (held?.holds.length === 0) {
     const lost = await lostGrantWarnings(asked);
     warnings.push(
@@ -95,8 +101,11 @@ export async function answerQuestion(
   const exportedMs = exportedUntil(coverage, progress);
   if ((toMs ?? progress.nowMs) > exportedMs)
     warnings.push(warning("not-exported", exportedMs, null));
-  if (held !== null)
-    warnings.push(...omissionWarnings(asked, held.holds, currentHolds, exportedMs));
+  if (held !== null) {
+    const { isRecording } = progress;
+    const known = { currentHolds, unrecorded, startMs, exportedMs, isRecording };
+    warnings.push(...(await omissionWarnings(asked, held.holds, known, warnings)));
+  }
   for (const found of [page, held, queue].flatMap((part) => part?.warnings ?? [])) {
     if (!warnings.some(({ code }) => code === found.code)) warnings.push(found);
   }
@@ -133,15 +142,8 @@ function exportedUntil(
   return Math.min(isRecording ? Math.max(nowMs, newestMs) : newestMs, ...times);
 }
 
-interface Asked {
-  readonly reader: HistoryReader;
-  readonly period: Period;
-  readonly question: HistoryQuestion;
-  readonly predecessors: readonly string[];
-}
-
-/** Reports the parts of the period in which history was off, or left out a key that the question covers. */
-async function unrecordedWarnings(
+/** Returns all periods in which history was off, or left out a key that the question covers. */
+async function unrecordedPeriods(
   { reader, period, question: { key } }: Asked,
   currentKeys: readonly string[],
 ): Promise<HistoryWarning[]> {
@@ -160,9 +162,7 @@ async function unrecordedWarnings(
   if (!wasLeftOut && leavesOut(currentKeys)) {
     warnings.push(warning("keys-excluded", changes.at(-1)?.timeMs ?? null, null));
   }
-  return warnings.filter(
-    ({ fromMs, toMs }) => (fromMs ?? 0) <= period.toMs && (toMs ?? Infinity) >= period.fromMs,
-  );
+  return warnings;
 }
 
 /**
@@ -177,31 +177,6 @@ async function lostGrantWarnings(asked: Asked): Promise<HistoryWarning[]> {
     return (await hasChangedSince(asked, gap.toMs)) ? [] : [warning("gap", gap.fromMs, gap.toMs)];
   }
   return [];
-}
-
-/** Warns if the cluster has a hold that belongs in the answer, but that the database does not know. */
-function omissionWarnings(
-  { period, question }: Asked,
-  listed: readonly StoredHold[],
-  current: readonly CurrentHold[] | null,
-  exportedMs: WallMillis,
-): HistoryWarning[] {
-  const missing = warning("grant-missing", null, null);
-  if (current === null) {
-    const message =
-      "The lock's group does not reply, so a hold whose grant was not recorded may be missing";
-    return listed.length === 0 && period.toMs <= exportedMs ? [{ ...missing, message }] : [];
-  }
-  const tokens = new Set(listed.map(({ token }) => token));
-  const isOmitted = ({ owner, token, grantedByMs }: CurrentHold): boolean =>
-    !tokens.has(token) &&
-    grantedByMs <= Math.min(period.toMs, exportedMs) &&
-    (question.owner === undefined ||
-      [shortened(owner), ownerDigest(shortened(owner))].includes(question.owner));
-  const message = "A current holder of the lock is not listed, because its grant was not recorded";
-  return listed.length < HISTORY_COUNT.max && current.some(isOmitted)
-    ? [{ ...missing, message }]
-    : [];
 }
 
 /** True if a hold of the lock has begun or ended since the time. */

@@ -2,9 +2,17 @@
  * Searches that take several statements. An owner may be stored as text or as a digest, and a hold that has lasted
  * through a split has its grant and its end under different history IDs.
  */
-import type { StoredEvent, StoredHold } from "../base/history-query.ts";
+import type { HistoryQuestion, StoredEvent, StoredHold } from "../base/history-query.ts";
 import { ownerDigest } from "./owner-digest.ts";
-import type { EventQuery, HistoryReader, HoldQuery } from "./postgres/reader.ts";
+import type { EventQuery, HistoryReader, HoldQuery, Period } from "./postgres/reader.ts";
+
+/** A question, and where to search for its answer. */
+export interface Asked {
+  readonly reader: HistoryReader;
+  readonly period: Period;
+  readonly question: HistoryQuestion;
+  readonly predecessors: readonly string[];
+}
 
 /** Returns the newest matching events, newest first. */
 export async function findEvents(reader: HistoryReader, query: EventQuery): Promise<StoredEvent[]> {

@@ -11,6 +11,7 @@ import { MIGRATIONS } from "../../src/history/postgres/migrations.ts";
 import { DAY_MS } from "../../src/history/postgres/partitions.ts";
 import { HistoryReader } from "../../src/history/postgres/reader.ts";
 import { PostgresSink } from "../../src/history/postgres/sink.ts";
+import type { QueryOptions } from "../../src/history/queries.ts";
 import { HistoryQueries } from "../../src/history/queries.ts";
 import { storedText } from "../../src/history/stored-text.ts";
 import { readAnswer } from "../../src/history/typed-query.ts";
@@ -53,6 +54,7 @@ function queriesOf(
   url: string,
   settings: Settings,
   groups: GroupMarks = new Map(),
+  changes: Partial<QueryOptions> = {},
 ): HistoryQueries {
   return new HistoryQueries({
     target: { kind: "postgres", name: "test", location: url },
@@ -61,6 +63,7 @@ function queriesOf(
     settings: () => settings,
     tenantId: () => "",
     progress: async () => Promise.resolve({ nowMs: ALWAYS.toMs, isRecording: true, groups }),
+    ...changes,
   });
 }
 
@@ -233,12 +236,18 @@ const CASES: Record<string, (world: World) => Promise<void>> = {
       return codesOf(await ask(url, OWN, { ...period, key, wants: "state" }));
     };
     await append(sink, "id-1-a", [{ kind: "queued", request: "r", atMs: DAY_MS }]);
-    await append(sink, "id-10-a", [{ key: "other", atMs: 0 }]);
+    await append(sink, "id-10-a", [
+      { key: "other", atMs: 0 },
+      { key: "kept", token: "1", atMs: 0.1 * DAY_MS },
+      { key: "kept", kind: "released", token: "1", atMs: 0.2 * DAY_MS },
+    ]);
     await append(sink, "id-0-a", [notice(1, 2 * DAY_MS)]);
     await sink.store(batchOf("id-0-a", 0, [notice(1, 2 * DAY_MS)]));
     const first = [START_MS + DAY_MS, START_MS + 2 * DAY_MS];
     assert.equal(await periods(), [first]);
-    assert.equal(await warningsAt(0.5 * DAY_MS, "unexported"), []);
+    // The gap begins later, but may hide the end of a hold that is older than the history.
+    assert.equal(await warningsAt(0.5 * DAY_MS, "unexported"), ["grant-missing"]);
+    assert.equal(await warningsAt(0.5 * DAY_MS, "kept"), []);
     assert.equal(await warningsAt(1.5 * DAY_MS, "unexported"), ["gap"]);
     // The request was dropped with its group, but still seems to be waiting.
     assert.equal(await warningsAt(3 * DAY_MS, "job"), ["gap"]);
@@ -314,6 +323,52 @@ const CASES: Record<string, (world: World) => Promise<void>> = {
         `${key} on day ${day}`,
       );
     }
+  },
+
+  async "an answer warns if a hold may have begun and ended unrecorded"({ url, sink }) {
+    const off = (fromDay: number, toDay: number): EventFields => ({
+      ...{ kind: "admin", key: "", atMs: toDay * DAY_MS },
+      recording: { keys: [], offSinceMs: START_MS + fromDay * DAY_MS },
+    });
+    await append(sink, "s", [
+      { key: "early", token: "1", atMs: DAY_MS },
+      { key: "early", kind: "released", token: "1", atMs: DAY_MS },
+      off(2, 3),
+      { key: "used", token: "2", atMs: 5 * DAY_MS },
+      { key: "shared", token: "3", mode: "shared", atMs: 5 * DAY_MS },
+      off(6, 7),
+      { key: "late", token: "4", atMs: 9 * DAY_MS },
+    ]);
+    const codes = async (key: string, day: number, settings = OWN): Promise<unknown> => {
+      const timeMs = START_MS + day * DAY_MS;
+      const question = { cluster: "c1", wants: "state", fromMs: timeMs, toMs: timeMs } as const;
+      return codesOf(await ask(url, settings, { ...question, key }));
+    };
+    for (const key of ["job", "early", "shared", "late"])
+      assert.equal(await codes(key, 4), ["grant-missing"], key);
+    assert.equal([await codes("used", 4), await codes("job", 8)], [[], []]);
+
+    // Another cluster's current holds cannot be read.
+    const other = { cluster: "c2", keys: [] };
+    assert.equal(await codes("job", 8, other), ["grant-missing"]);
+    assert.equal(await codes("late", 8, other), []);
+
+    await append(sink, "s", [{ sequence: 20, kind: "rejected", atMs: 11 * DAY_MS }]);
+    assert.equal(await codes("late", 8), []);
+    assert.equal(await codes("job", 8), ["grant-missing"]);
+  },
+
+  async "an answer warns about an unrecorded hold whose age leaves out an outage"({ url, sink }) {
+    await append(sink, "s", [{ key: "other" }, { token: "2", mode: "shared", atMs: 3 * DAY_MS }]);
+    const codes = async (token: string): Promise<unknown> => {
+      const holds = [{ owner: "a", token, grantedByMs: START_MS + 3 * DAY_MS }];
+      const queries = queriesOf(url, OWN, new Map(), {
+        currentHolds: async () => Promise.resolve(holds),
+      });
+      const timeMs = START_MS + DAY_MS;
+      return codesOf(await run(queries, { wants: "state", fromMs: timeMs, toMs: timeMs }));
+    };
+    assert.equal([await codes("1"), await codes("2")], [["grant-missing"], []]);
   },
 
   async "a lock that seems free after a gap gets a warning until it is used again"({ url, sink }) {

@@ -132,6 +132,10 @@ const GAPS = `
     AND (from_time IS NULL OR least(from_time, to_time) <= ${TO})
   ORDER BY to_time DESC LIMIT 100`;
 
+const FIRST_GAP = `
+  SELECT ${toMs(`min(greatest(least(from_time, to_time), ${FROM}))`)} AS "fromMs"
+  FROM paxlock.gaps WHERE cluster = ${CLUSTER} AND greatest(from_time, to_time) BETWEEN ${FROM} AND ${TO}`;
+
 /** Selects the start of a cluster's history, and its streams. Their IDs start with the random part of its history ID. */
 const COVERAGE = `
   SELECT round(${toMs("greatest(first_seen, now() - keep)")}) AS "startMs",
@@ -217,6 +221,12 @@ export class HistoryReader {
   /** Returns the latest gaps that overlap the period. */
   async gaps(period: Period): Promise<StoredGap[]> {
     return this.#select(GAPS, period, []);
+  }
+
+  /** Returns the start of the first gap that ends in the period, or null. */
+  async firstGapMs(period: Period): Promise<WallMillis | null> {
+    const [first] = await this.#select<{ fromMs: WallMillis | null }>(FIRST_GAP, period, []);
+    return first?.fromMs ?? null;
   }
 
   /** Returns every change of a cluster's settings, oldest first. Call {@link coverage} first to check the schema. */
