@@ -35,6 +35,7 @@ export type RestoreStatus = ValueOf<typeof RESTORE>;
 export type HistoryHealth = ValueOf<typeof HISTORY>;
 export type HistoryLoss = ValueOf<typeof HISTORY_LOSS>;
 export type Saturation = ValueOf<typeof SATURATION>;
+export type SlowScript = ValueOf<typeof SLOW_SCRIPT>;
 export type SinkError = ValueOf<typeof SINK_ERROR>;
 
 /** Details about a member that cannot be reached. Only the node that runs the balancer knows about its replacement. */
@@ -174,6 +175,12 @@ const SATURATION = record({
   commandsPercent: integer,
 });
 
+const SLOW_SCRIPT = record({
+  tookMs: integer,
+  /** The election timeout that would be long enough. */
+  neededMs: integer,
+});
+
 const STATUS = record({
   /** The reporting node. */
   node: required(integer),
@@ -226,6 +233,8 @@ const STATUS = record({
   history: optional(HISTORY),
   /** Absent unless the node is saturated and receives nearly all client commands. */
   saturation: optional(SATURATION),
+  /** Absent unless a script or transaction of the last hour took long enough to risk an election. */
+  slowScript: optional(SLOW_SCRIPT),
   /** The master that the node's Sentinel port names, or 0. Absent without that port. */
   sentinelMaster: optional(integer),
   /** The options that should be equal on all nodes. Absent in replies of versions before 0.11.0. */

@@ -43,7 +43,7 @@ import { Outages } from "../cluster/status/outages.ts";
 import { FEATURES } from "../machine/feature-level.ts";
 import { RedlockWatch } from "../cluster/redlock-watch.ts";
 import { nodeStatus } from "../cluster/status/status.ts";
-import type { NodeStatus } from "../admin/status.ts";
+import type { NodeStatus, SlowScript } from "../admin/status.ts";
 import type { Catalog } from "../group/catalog.ts";
 import type { ClientReport } from "../group/client-report.ts";
 import type { MembershipState } from "../group/context.ts";
@@ -483,6 +483,10 @@ export class NodeCore implements NodeContext {
     this.master.update();
     for (const { forwards } of this.#groups) if (forwards.leader === peer) forwards.resendAll();
     this.wake();
+  }
+
+  get slowScript(): SlowScript | null {
+    return this.replica.budgets.slowScripts.latest(this.clock.monotonicMs());
   }
 
   /** Reports to the peers immediately, for example because the request rates of tenants have changed. */

@@ -106,6 +106,7 @@ export async function startCore(parts: CoreParts): Promise<StartedCore> {
         balanceMs: configuration.balanceMs,
         replaceAfterMs: configuration.replaceAfterMs,
       },
+      electionTimeoutMs: configuration.electionTicksMin * configuration.tickMs,
       redlockQuorum: configuration.redlockQuorum,
       history: {
         sinks: parts.historySinks,

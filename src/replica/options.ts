@@ -1,5 +1,5 @@
 /** The options of a {@link Replica}, and the callbacks through which it reaches the rest of the node. */
-import type { Ballot, GroupId, NodeId } from "../base/ids.ts";
+import type { Ballot, GroupId, Millis, NodeId } from "../base/ids.ts";
 import type { DropMark, Storage, Transport } from "../base/ports.ts";
 import type { Reply } from "../base/reply.ts";
 import type { Entry } from "../machine/entry.ts";
@@ -52,6 +52,8 @@ export interface ReplicaOptions {
   readonly enforcesAgreement?: boolean;
   /** Replaces the budgets for heavy operations, for tests. */
   readonly slice?: SliceLimits;
+  /** Decides which scripts are reported as slow. @default Infinity */
+  readonly electionTimeoutMs?: Millis;
   /** @default UNMETERED */
   readonly tenantMeter?: TenantMeter;
   /** Creates an empty state machine into which a snapshot is loaded. */

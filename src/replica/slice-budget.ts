@@ -15,6 +15,7 @@ import type { Operation } from "../machine/operation.ts";
 import { databaseOf } from "../machine/operations/table.ts";
 import { payerOf } from "../machine/tenant-work.ts";
 import { replyBytes } from "../resp/reply-size.ts";
+import type { SlowScripts } from "./slow-scripts.ts";
 
 /** After one operation has taken this long and reached a limit, more of its kind are expected for {@link EXPECTED_MS}. */
 const SLOW_MS: Millis = 10;
@@ -31,6 +32,7 @@ export class SliceBudget implements Budget {
   readonly #clock: Clock | null;
   readonly #limits: SliceLimits;
   readonly #meter: TenantMeter;
+  readonly #slowScripts: SlowScripts;
   /** The tenant of the running operation, or 0. */
   #tenant = 0;
   #kind = "";
@@ -39,8 +41,9 @@ export class SliceBudget implements Budget {
   #bytes = 0;
   #slowAtMs = -Infinity;
 
-  constructor(clock: Clock, limits: SliceLimits, meter: TenantMeter) {
+  constructor(clock: Clock, limits: SliceLimits, meter: TenantMeter, slowScripts: SlowScripts) {
     this.#meter = meter;
+    this.#slowScripts = slowScripts;
     this.#clock = limits.ms === Infinity ? null : clock;
     this.#limits = limits;
   }
@@ -69,6 +72,7 @@ export class SliceBudget implements Budget {
   charge(reply: Reply, steps: number): void {
     const tookMs = this.#clock === null ? 0 : this.#clock.monotonicMs() - this.#startedMs;
     this.#meter.measured(this.#tenant, this.#kind, steps, tookMs);
+    this.#slowScripts.measured(steps, tookMs, this.#startedMs);
     if (tookMs >= SLOW_MS && isLimitError(reply)) this.#slowAtMs = this.#startedMs;
     this.#ms += tookMs;
     this.#bytes += replyBytes(reply, REPLY_BYTES_MAX);

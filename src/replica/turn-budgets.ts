@@ -13,13 +13,15 @@ import type { Clock } from "../base/ports.ts";
 import { UNMETERED } from "../group/tenant-meter.ts";
 import type { ReplicaOptions } from "./options.ts";
 import { SliceBudget } from "./slice-budget.ts";
+import { SlowScripts } from "./slow-scripts.ts";
 
-type Options = Pick<ReplicaOptions, "transport" | "slice" | "tenantMeter">;
+type Options = Pick<ReplicaOptions, "transport" | "slice" | "tenantMeter" | "electionTimeoutMs">;
 
 export class TurnBudgets {
   readonly entries: SliceBudget;
   /** For the reads that bypass the log. They have their own budget, so that they cannot starve the log. */
   readonly reads: SliceBudget;
+  readonly slowScripts: SlowScripts;
   /** True if this turn waits for a peer. */
   isWithheld = false;
   readonly #clock: Clock;
@@ -27,18 +29,22 @@ export class TurnBudgets {
   /** For each peer that may have unread large replies, the time of the first one. */
   readonly #unreadSinceMs = new Map<NodeId, Millis>();
 
-  constructor(clock: Clock, { transport, slice, tenantMeter = UNMETERED }: Options) {
+  constructor(clock: Clock, options: Options) {
+    const { transport, slice, tenantMeter = UNMETERED, electionTimeoutMs = Infinity } = options;
+    this.slowScripts = new SlowScripts(electionTimeoutMs);
     this.#clock = clock;
     this.#transport = transport;
     this.entries = new SliceBudget(
       clock,
       { ms: SLICE_MS, bytes: SLICE_REPLY_BYTES, ...slice },
       tenantMeter,
+      this.slowScripts,
     );
     this.reads = new SliceBudget(
       clock,
       { ms: SLICE_MS, bytes: PENDING_READ_BYTES_MAX, ...slice },
       tenantMeter,
+      this.slowScripts,
     );
   }
 

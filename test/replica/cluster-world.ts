@@ -414,6 +414,7 @@ export class TestNode {
       scheduler: own,
       cpuMs: () => this.cpuShare * this.#clock.monotonicMs(),
       timings: options.timings ?? {},
+      electionTimeoutMs: 600,
       stateBytesMax: options.stateBytesMax?.[this.id] ?? NODE_STATE_BYTES_MAX,
       newMachine: (group) => newMachine(machine, group),
       newGroup: (seed) => newGroup(parts, seed),

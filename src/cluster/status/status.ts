@@ -8,6 +8,7 @@ import type {
   MemberNode,
   NodeStatus,
   Outage,
+  SlowScript,
 } from "../../admin/status.ts";
 import { hostsOf, zoneOf } from "../../machine/placement.ts";
 import { describeBallot } from "../../paxos/ballot.ts";
@@ -28,6 +29,7 @@ type StatusContext = NodeContext & {
   readonly outages: Outages;
   readonly balancer: Balancer;
   readonly saturation: SaturationWatch;
+  readonly slowScript: SlowScript | null;
   readonly master: { readonly node: NodeId };
 };
 
@@ -61,6 +63,7 @@ export function nodeStatus(
   const diskDamage = ascii(options.diskDamage?.() ?? "");
   const { degradation, repeatedOutages } = context.health;
   const saturation = context.saturation.current;
+  const slowScript = members.length > 1 ? context.slowScript : null;
   const agents = options.agents?.()?.summary();
   const recovery = restoreStatus(context);
   const [{ sinks }, history] = [exporter.status(), exporter.health()];
@@ -83,6 +86,7 @@ export function nodeStatus(
       ? {}
       : { agents }),
     ...(saturation === null ? {} : { saturation }),
+    ...(slowScript === null ? {} : { slowScript }),
     rescuesDefaultUser: options.rescuesDefaultUser ?? false,
     ...(certificates.length === 0 ? {} : { certificates }),
     ...(context.catalog.lastBackupMs === 0 ? {} : { lastBackupMs: context.catalog.lastBackupMs }),

@@ -193,6 +193,7 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
           `a client of tenant ${tenant} has ignored a refused SELECT in the last hour, and shares database 0 with the tenant's locks; remove the database number from its URL`,
       ),
       ...statuses.flatMap(saturationWarnings),
+      ...statuses.flatMap(slowScriptWarnings),
       ...agentWarnings(nodes),
       ...optionWarnings(statuses),
       ...certificateWarnings(nodes),
@@ -227,6 +228,14 @@ function saturationWarnings({ node, saturation, agents }: NodeStatus): string[] 
     `node ${node} is saturated (${saturation.busyPercent}% busy) and receives ${saturation.commandsPercent}% of all client commands, ` +
       "so more nodes would not help; route clients by hash slot (--cluster-port) or spread them with a load balancer, " +
       `and look for a hot key if they already route by slot${throughAgents}`,
+  ];
+}
+
+function slowScriptWarnings({ node, slowScript }: NodeStatus): string[] {
+  if (slowScript === undefined) return [];
+  return [
+    `a script or transaction took ${slowScript.tookMs} ms on node ${node} in the last hour, which can cause an election; ` +
+      `shorten it (see SLOWLOG), or raise --election-timeout to at least ${slowScript.neededMs}ms`,
   ];
 }
 
