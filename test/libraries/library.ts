@@ -23,7 +23,7 @@ import type { Program } from "../support/programs.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import { contendOnAllPorts } from "./mixed-ports.ts";
-import { writeResult, type Mode } from "./results.ts";
+import { isRepeatedThroughAgent, writeResult, type Mode } from "./results.ts";
 import { until } from "./support.ts";
 
 export type { Mode };
@@ -105,10 +105,13 @@ export function language({ name, needs, install, runs }: Language): void {
           writeResult({ ...row, passed });
         });
         if (mode !== "one address") continue;
-        if (run.nodes !== 0 && run.scales === undefined) {
+        if (isRepeatedThroughAgent(row)) {
           test(`${library} ${version}, through an agent: ${row.what}`, async () => {
             await withLibraries();
-            await runLibrary(run, cache, true);
+            await runLibrary(run, cache, true).catch((thrown: unknown) => {
+              writeResult({ ...row, passed: null });
+              throw thrown;
+            });
           });
         }
         if (!run.what.includes("walk")) continue;
@@ -152,6 +155,7 @@ function titleOf({ what, leadersDie = false, nodes = 3, down = 0 }: LibraryRun):
 
 async function runLibrary(run: LibraryRun, cache: string, hasAgent = false): Promise<number> {
   const { nodes = 3, down = 0 } = run;
+  assert.ok(!hasAgent || (nodes > 0 && run.scales === undefined), "this run cannot have an agent");
   if (nodes === 0) {
     return withTemporaryDirectory(async (scratch) =>
       passedOf(run, new ManagedProcess(run.command({ cache, ports: [], scratch }))),

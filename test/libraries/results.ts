@@ -57,7 +57,12 @@ const KINDS: readonly (readonly [RegExp, string])[] = [
   [/^its (?:own|default) tests/, "upstream"],
 ];
 
-export function kindOf({ what }: Result): string {
+/** True if the run is repeated through an agent. The others start their own servers, or change the cluster's size. */
+export function isRepeatedThroughAgent(run: Omit<Result, "passed">): boolean {
+  return run.mode === "one address" && !["integration", "contention"].includes(kindOf(run));
+}
+
+export function kindOf({ what }: Pick<Result, "what">): string {
   const kind = KINDS.find(([pattern]) => pattern.test(what))?.[1];
   if (kind === undefined) throw new Error(`no kind of test matches the run "${what}"`);
   return kind;

@@ -203,7 +203,7 @@ suite("tidy/docs: generated parts", (test) => {
     ];
 
     assert.match(librarySentence(results), "2 unmodified Redis libraries for C and Go");
-    assert.match(libraryTable(results), "| a 1 | Java | main | **contention failed**, upstream |");
+    assert.match(libraryTable(results), "| a 1 | Java | upstream | main: **contention failed** |");
   });
 
   test("command notes refer to existing commands, and every command group has a title", () => {

@@ -8,6 +8,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { groupBy } from "../../src/base/group-by.ts";
 import * as limits from "../../src/base/limits.ts";
 import { ERROR_CODES, type ErrorCode } from "../../src/commands/error-codes.ts";
 import type { CommandSpec } from "../../src/commands/spec.ts";
@@ -16,7 +17,7 @@ import { OPTIONS, SECTIONS as OPTION_SECTIONS } from "../../src/config/options.t
 import type { Option } from "../../src/config/options.ts";
 import { describeBounds, describeDefault } from "../../src/config/values.ts";
 import { METRICS } from "../../src/http/metrics.ts";
-import { kindOf, readResults, type Result } from "../libraries/results.ts";
+import { isRepeatedThroughAgent, kindOf, readResults, type Result } from "../libraries/results.ts";
 import { MEANT_DIFFERENCES } from "../differential/meant-differences.ts";
 import { COMMAND_GROUPS, COMMAND_NOTES, OWN_GROUPS } from "./command-notes.ts";
 import { commandSyntax } from "./command-syntax.ts";
@@ -176,30 +177,29 @@ function keyOfLibrary({ language, library }: Result): string {
   return `${language} ${library}`;
 }
 
-/**
- * One row for each library version and set of tests, with the ports on which that set ran. A kind of test is marked as
- * failed if any of its runs failed.
- */
+/** One row for each library version. A kind of test is marked as failed if any of its runs failed. */
 export function libraryTable(results: readonly Result[]): string {
-  const rows = new Map<string, Result[]>();
-  for (const result of results) {
-    const key = `${keyOfLibrary(result)} ${result.version} ${result.mode}`;
-    rows.set(key, [...(rows.get(key) ?? []), result]);
-  }
-  const merged = new Map<string, string[]>();
-  for (const runs of rows.values()) {
-    const [{ library, version, language, mode }] = runs as [Result];
-    const kinds = [...new Set(runs.map(kindOf))].sort().map((kind) => {
-      const hasFailed = runs.some((run) => kindOf(run) === kind && run.passed === null);
-      return hasFailed ? `**${kind} failed**` : kind;
-    });
-    const [name, tests] = [`${library} ${version}`, kinds.join(", ")];
-    const key = `${language} ${name} ${tests}`;
-    const earlier = merged.get(key)?.[2];
-    const ports = earlier === undefined ? PORTS[mode] : `${earlier}, ${PORTS[mode]}`;
-    merged.set(key, [name, language, ports, tests]);
-  }
-  return markdownTable(["library", "language", "port", "tests"], [...merged.values()]);
+  const versions = groupBy(results, (result) => `${keyOfLibrary(result)} ${result.version}`);
+  const rows = [...versions.values()].map((runs) => {
+    const [{ library, version, language }] = runs as [Result];
+    const direct = runs.filter((run) => !isRepeatedThroughAgent(run));
+    const byPort = [...groupBy(direct, ({ mode }) => PORTS[mode])];
+    const others = [...groupBy(byPort, ([, ofPort]) => kindsOf(ofPort))].map(
+      ([kinds, ports]) => `${ports.map(([port]) => port).join(", ")}: ${kinds}`,
+    );
+    const throughAgent = kindsOf(runs.filter(isRepeatedThroughAgent));
+    return [`${library} ${version}`, language, throughAgent, others.join("; ")];
+  });
+  const head = ["library", "language", "tests through an agent", "further tests, by port"];
+  return markdownTable(head, rows);
+}
+
+function kindsOf(runs: readonly Result[]): string {
+  const kinds = [...new Set(runs.map(kindOf))].sort().map((kind) => {
+    const hasFailed = runs.some((run) => kindOf(run) === kind && run.passed === null);
+    return hasFailed ? `**${kind} failed**` : kind;
+  });
+  return kinds.join(", ");
 }
 
 const PORTS: Readonly<Record<Result["mode"], string>> = {
