@@ -1,4 +1,7 @@
-/** `npm run release [-- STAGE…]`: checks, tests and packs the current commit, or runs some stages. It publishes nothing. */
+/**
+ * `npm run release [-- STAGE…]`: checks, tests and packs the current commit, or runs some stages. It publishes nothing.
+ * `--list` prints the names of the stages as JSON, from which the nightly workflow makes its jobs.
+ */
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { readdirSync, readFileSync } from "node:fs";
@@ -65,14 +68,16 @@ async function release(selected: readonly string[]): Promise<void> {
     throw new Error(`${unknown} is not a stage; choose from ${[...STAGES.keys()].join(", ")}`);
   const version = versionIn("package.json");
   const tags = git("tag", "--list", "v[0-9]*").map((tag) => tag.slice(1));
+  // Single stages also run between releases, and each of them reports the programs that it lacks.
+  const isWhole = selected.length === 0;
   const problems = releaseProblems({
     version,
     lockfileVersion: versionIn("package-lock.json"),
     changelog: readFileSync("docs/changelog.md", "utf8"),
-    released: [...tags, ...UPGRADED_RELEASES.map((earlier) => earlier.version)],
+    released: isWhole ? [...tags, ...UPGRADED_RELEASES.map((earlier) => earlier.version)] : [],
     uncommitted: changed(SOURCES),
     isShallow: git("rev-parse", "--is-shallow-repository")[0] === "true",
-    missingPrograms: missingPrograms(TOOLCHAINS),
+    missingPrograms: isWhole ? missingPrograms(TOOLCHAINS) : [],
   });
   if (problems.length > 0) throw new Error(problems.join("\n"));
 
@@ -82,12 +87,12 @@ async function release(selected: readonly string[]): Promise<void> {
   const newestNode = resolve(`.tmp/node-26/node_modules/node-linux-${process.arch}/bin/node`);
   Object.assign(process.env, { SERVER_NODE: newestNode, SIMULATOR_NODE: newestNode });
   const runs = runStages(
-    new Map([...STAGES].filter(([name]) => selected.length === 0 || selected.includes(name))),
+    new Map([...STAGES].filter(([name]) => isWhole || selected.includes(name))),
     `.tmp/release/stages-${version}.json`,
     () => ({ product: digestOf(PRODUCT), checkout: digestOf(SOURCES) }),
   );
   console.table(runs, ["stage", "passed", "seconds", "product"]);
-  if (selected.length > 0) return;
+  if (!isWhole) return;
 
   if (!succeeds("npm run --silent docs")) throw new Error("npm run docs failed");
   const results = changed(["."]);
@@ -115,7 +120,8 @@ async function release(selected: readonly string[]): Promise<void> {
 }
 
 try {
-  await release(process.argv.slice(2));
+  if (process.argv[2] === "--list") console.log(JSON.stringify([...STAGES.keys()]));
+  else await release(process.argv.slice(2));
 } catch (thrown) {
   console.error(`release: ${thrown instanceof Error ? thrown.message : String(thrown)}`);
   process.exitCode = 1;

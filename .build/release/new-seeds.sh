@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
 # Runs each kind of simulation on two cores, with seeds that no earlier product has seen.
 # The seeds follow from the contents of src, so a fix to a checker repeats them, and the date does not matter.
+# SEED_PREFIX selects other seeds, as the nightly workflow does.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-seed=new-$(git rev-parse --short=8 HEAD:src)
+seed=${SEED_PREFIX:-new-$(git rev-parse --short=8 HEAD:src)}
 
 series() {
   local shards=() status=0
