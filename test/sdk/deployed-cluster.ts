@@ -107,7 +107,7 @@ export class DeployedCluster {
 
   startBalancer(): ManagedProcess {
     const file = join(this.cwd, "haproxy.cfg");
-    const [section = ""] = printed("deployment.md", /^global[^`]+/gm);
+    const [section = ""] = printed("without-an-agent.md", /^global[^`]+/gm);
     let global = this.site.localise(section).replace("/etc/haproxy", join(this.cwd, "admin"));
     if (process.getuid?.() !== 0) global = global.replace(/^ +(user|group) .*\n/gm, "");
     writeFileSync(file, global + read("haproxy.cfg"));
