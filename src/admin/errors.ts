@@ -25,6 +25,7 @@ const MEANINGS = [
     pattern: /^TRYAGAIN group [1-9]\d* cannot be backed up: .* (from a leader|reach a majority)/,
   },
   { kind: "try-again", retry: "elsewhere", pattern: /^TRYAGAIN / },
+  { kind: "no-data", retry: "elsewhere", pattern: /^CLUSTERDOWN this node has no data/ },
   { kind: "cluster-down", retry: "elsewhere", pattern: /^CLUSTERDOWN / },
   // The command may have taken effect.
   { kind: "unknown-outcome", retry: "elsewhere", pattern: /^UNKNOWN / },
@@ -72,6 +73,10 @@ export function classify({ text }: { readonly text: string }): ErrorMeaning {
 export const NO_MEMBER = errorReply(
   "CLUSTERDOWN this node is not a member of the cluster: it is waiting for PAXOS.ADDNODE " +
     "or was removed; use another node",
+);
+
+export const NO_DATA = errorReply(
+  "CLUSTERDOWN this node has no data: it is waiting for a node ID, and its log says why; use another node",
 );
 
 /** Tells the node that forwarded an administrative command to retry it with the new leader. */

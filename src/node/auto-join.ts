@@ -56,8 +56,11 @@ export class AutoJoin {
     this.#log = log;
   }
 
-  /** Returns the configuration with which to open the data directory. Waits as long as the cluster cannot assign an ID. */
-  async beforeOpen(): Promise<Configuration> {
+  /**
+   * Returns the configuration with which to open the data directory. Waits as long as the cluster cannot assign an ID,
+   * and calls `onWait` after each failed attempt.
+   */
+  async beforeOpen(onWait: () => void): Promise<Configuration> {
     const configuration = this.#configuration;
     const { directory, bootstrap, peers, peerAddress } = configuration;
     if (hasData(directory)) return configuration;
@@ -76,6 +79,7 @@ export class AutoJoin {
         this.#log.info({ node: nodeId }, "the cluster has assigned a node ID");
         return { ...configuration, nodeId, join: true };
       }
+      onWait();
       await sleep(RETRY_MS);
     }
   }
@@ -184,7 +188,7 @@ async function call(cluster: ClusterConnection, ...words: readonly string[]): Pr
   return result.reply;
 }
 
-function hasData(directory: string): boolean {
+export function hasData(directory: string): boolean {
   return [DATA_FILE, LMDB_FILE]
     .map((name) => join(directory, name))
     .some((path) => existsSync(path) && statSync(path).size > 0);

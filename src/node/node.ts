@@ -4,6 +4,7 @@
  */
 import { randomBytes } from "node:crypto";
 import type { Writable } from "node:stream";
+import { NO_DATA } from "../admin/errors.ts";
 import { useTextCopier } from "../base/bytes.ts";
 import { copyLatin1 } from "../resp/latin-buffer.ts";
 import { seedKeyMaps } from "../base/key-map.ts";
@@ -89,7 +90,9 @@ export async function startNode(
   let started: StartedCore;
   try {
     // The HTTP port is open by now, so a node that waits for its ID passes liveness probes.
-    const opening = (await autoJoin?.beforeOpen()) ?? configuration;
+    const opening =
+      (await autoJoin?.beforeOpen(() => server.refuseEarlyClients(NO_DATA))) ?? configuration;
+    server.refuseEarlyClients(null);
     peerListener = await listenToPeers(configuration, log);
     // If a storage thread dies, no write can succeed until the process restarts, so the node stops.
     folder = await openDataFolder(opening, {

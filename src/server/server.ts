@@ -102,6 +102,7 @@ export class Server {
   #dispatch: Dispatch | null = null;
   /** Clients that connected before the node was ready to serve. */
   readonly #early = new Map<Socket, ListenerKind>();
+  #earlyRefusal: ErrorReply | null = null;
   #nodeId: NodeId = 1;
   /** Users and the node's password, as commands look them up. */
   readonly #directory = {
@@ -277,6 +278,12 @@ export class Server {
       if (!socket.destroyed && !this.#rejectIfProtected(socket)) this.#openConnection(socket, kind);
     }
     this.#scheduleSweep();
+  }
+
+  /** Makes clients receive an error instead of waiting for {@link serve}. With null, they wait again. */
+  refuseEarlyClients(error: ErrorReply | null): void {
+    this.#earlyRefusal = error;
+    if (error !== null) for (const [socket] of this.#takeEarly()) refuse(socket, error);
   }
 
   /**
@@ -550,7 +557,9 @@ export class Server {
       return;
     }
     if (this.#rejectIfProtected(socket)) return;
-    if (this.#dispatch === null) {
+    if (this.#earlyRefusal !== null) {
+      refuse(socket, this.#earlyRefusal);
+    } else if (this.#dispatch === null) {
       socket.on("error", () => undefined);
       socket.once("close", () => this.#early.delete(socket));
       this.#early.set(socket, kind);

@@ -39,6 +39,7 @@ const RELEASED: readonly (readonly [ErrorReply, string])[] = [
 const MEANINGS: readonly (readonly [errors.ErrorKind, errors.Retry, string])[] = [
   ["group-lost", "elsewhere", "TRYAGAIN group 2 cannot be backed up: node 1 gets no reply from a leader"],
   ["try-again", "elsewhere", "TRYAGAIN group 0 cannot be backed up: node 1 gets no reply from a leader"],
+  ["no-data", "elsewhere", errors.NO_DATA.text],
   ["cluster-down", "elsewhere", errors.NO_LEADER_FOR_CHANGE.text],
   ["unknown-outcome", "elsewhere", errors.CHANGE_UNFINISHED.text],
   ["loading", "later", "LOADING the data set is being loaded"],

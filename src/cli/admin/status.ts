@@ -85,7 +85,7 @@ async function quick({ address, timeoutMs }: Asked): Promise<void> {
     const health = await node.call("PAXOS.HEALTH");
     if (!isErrorReply(health)) return typeof health === "string" && /^OK\b/.test(health);
     const { kind } = classify(health);
-    if (kind === "cluster-down" || kind === "disk-failure") {
+    if (kind === "cluster-down" || kind === "no-data" || kind === "disk-failure") {
       reason = `${formatEndpoint(node.endpoint)}: ${health.text}`;
     }
     return false;
@@ -141,12 +141,15 @@ async function beforeStop(asked: Asked): Promise<void> {
  * Returns why the node must keep running, or null. Kubernetes stops a pod whose preStop hook fails, so a connection
  * error is thrown only if the node is down or rejects the login.
  */
-async function tryToStop({ address, timeoutMs }: Asked): Promise<string | null> {
+export async function tryToStop({
+  address,
+  timeoutMs,
+}: Pick<Asked, "address" | "timeoutMs">): Promise<string | null> {
   try {
     return await withNode(address, askAfterWarmUp, timeoutMs);
   } catch (thrown) {
-    if (thrown instanceof NodeUnreachable && !thrown.isRefused) return thrown.message;
-    throw thrown;
+    if (!(thrown instanceof NodeUnreachable) || thrown.isRefused) throw thrown;
+    return thrown.hasNoData ? null : thrown.message;
   }
 }
 

@@ -49,6 +49,7 @@ export function rotated(address: NodeAddress): NodeAddress {
 
 interface Cause {
   readonly isRefused?: boolean;
+  readonly hasNoData?: boolean;
   readonly codes?: readonly string[];
 }
 
@@ -57,12 +58,15 @@ export class NodeUnreachable extends Unavailable {
   override readonly name = "NodeUnreachable";
   /** True if nothing listens at the address, or the node rejects the login. */
   readonly isRefused: boolean;
+  /** True if the node is waiting for a node ID, and so has no vote. */
+  readonly hasNoData: boolean;
   /** The error codes of the nodes that replied, such as `WRONGPASS`. */
   readonly codes: readonly string[];
 
-  constructor(message: string, { isRefused = false, codes = [] }: Cause = {}) {
+  constructor(message: string, { isRefused = false, hasNoData = false, codes = [] }: Cause = {}) {
     super(message);
     this.isRefused = isRefused;
+    this.hasNoData = hasNoData;
     this.codes = codes;
   }
 }
@@ -72,6 +76,7 @@ export function rejection(endpoint: Endpoint, text: string): NodeUnreachable {
   const { kind } = classify({ text });
   return new NodeUnreachable(`${formatEndpoint(endpoint)}: ${text}`, {
     isRefused: kind === "login-failed" || kind === "no-permission",
+    hasNoData: kind === "no-data",
     codes: [errorCode(text)],
   });
 }
@@ -128,7 +133,7 @@ export class NodeClient {
     const endpoints = [address, ...(address.fallbacks ?? [])];
     const failures: string[] = [];
     const codes: string[] = [];
-    let isRefused = true;
+    let [isRefused, hasNoData] = [true, true];
     for (const { host, port } of endpoints) {
       let client: NodeClient | null = null;
       try {
@@ -143,9 +148,10 @@ export class NodeClient {
         failures.push(where + thrown.message);
         codes.push(...thrown.codes);
         isRefused &&= thrown.isRefused;
+        hasNoData &&= thrown.hasNoData;
       }
     }
-    throw new NodeUnreachable(failures.join(" | "), { isRefused, codes });
+    throw new NodeUnreachable(failures.join(" | "), { isRefused, hasNoData, codes });
   }
 
   static async #openOne(address: NodeAddress, timeoutMs: number): Promise<NodeClient> {
