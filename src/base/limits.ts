@@ -1372,10 +1372,10 @@ export const AGENT_KEPT_BYTES_MAX = 64 * 1024 * 1024;
 /** Ended connections whose waits an agent has yet to cancel. Above it, the oldest can leave a lock or an element behind. */
 export const ENDED_STREAMS_MAX = 50_000;
 
-/** Memory for partly received replies in an agent. Above it, a connection cannot move during a large reply. */
+/** Memory for partly received replies in an agent. Above it, a node failure during a large reply closes its connection. */
 export const AGENT_OUTPUT_BYTES_MAX = 32 * 1024 * 1024;
 
-/** How long a node keeps the messages of scripts. It replays them to subscribers whose agent has moved. */
+/** How long a node keeps the messages of scripts. It replays them to subscribers whose agent has switched nodes. */
 export const REPLAY_MS = 10_000;
 
 /** Memory for the messages that a node keeps for replay. A subscriber that needs an older message is closed. */

@@ -376,7 +376,7 @@ const ROWS: readonly Row[] = [
   },
   {
     name: "paxlock_agent_connections_resumed_total",
-    help: "Connections that agents have moved to this node",
+    help: "Connections that have continued on this node after their agent has switched to it",
     read: (server) => [[server.statistics().streamsResumed]],
   },
   {
