@@ -220,3 +220,7 @@ export function unknownZone(known: readonly string[]): ErrorReply {
   const zones = known.length === 0 ? "no node has --zone" : `the zones are ${known.join(", ")}`;
   return errorReply(`ERR no known node is in such a zone; ${zones}`);
 }
+
+export const STATISTICS_FAILED = errorReply(
+  "ERR internal error in the lock statistics; the node's log has the details",
+);

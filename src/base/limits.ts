@@ -1383,3 +1383,21 @@ export const REPLAY_BYTES_MAX = 16 * 1024 * 1024;
 
 /** Silence after which a node closes the link of an agent. A working agent probes at least every ten seconds. */
 export const LINK_IDLE_MS = 60_000;
+
+/** Name patterns for which a node keeps lock statistics, per tenant or database. The others share one row. */
+export const NAME_PATTERNS_MAX = 100;
+
+/** The length of a name pattern. The rest of a name counts as an ID. */
+export const NAME_PATTERN_BYTES_MAX = 100;
+
+/** Expired holds that a node remembers in order to recognise a late release. Each takes 8 bytes. */
+export const EXPIRED_HOLDS_MAX = 131_072;
+
+/** Lock events of one slice that the statistics count. Only scripts and the deletion of collections cause more. */
+export const LOCK_SAMPLES_MAX = 32_768;
+
+/** Patterns in a node's report to a peer, and in the reply to LOCK.STATS. The quieter ones are counted as others. */
+export const NAME_PATTERNS_REPORTED_MAX = 1_000;
+
+/** Patterns that a node exports to Prometheus, with at most 15 series each. */
+export const NAME_PATTERNS_EXPORTED_MAX = 100;

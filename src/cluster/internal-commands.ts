@@ -11,6 +11,7 @@ import { OPEN_SNAPSHOT } from "./backup/begin-backup.ts";
 import { SURVIVOR, survivorReply } from "./abandon/survivors.ts";
 import { KEEP_GROUP } from "./leaders/manual-handovers.ts";
 import { removeSeveral } from "./members/removals.ts";
+import { NODE_LOCK_STATISTICS } from "./status/lock-statistics.ts";
 import { SURVEY, surveyReply } from "./split/survey.ts";
 
 type InternalCommand = AdminHandler<readonly string[], Scope>;
@@ -43,6 +44,15 @@ export const INTERNAL_COMMANDS: readonly InternalCommand[] = [
     isQuery: () => true,
     *run({ context }) {
       return AGENTS.encode(context.options.agents?.()?.list() ?? []);
+    },
+  },
+  {
+    name: NODE_LOCK_STATISTICS,
+    parse,
+    runsOn: ([, node]) => Number(node),
+    isQuery: () => true,
+    *run({ context }, [, , databases = ""]) {
+      return context.lockStatistics.report(databases);
     },
   },
   { name: OPEN_SNAPSHOT, parse, run: ({ workflows }) => workflows.backup() },

@@ -736,3 +736,7 @@ export const NOT_A_RESTORE_STEP = errorReply(
 export const TOO_MANY_WRITE_ARGUMENTS = limitReply(
   `LIMIT a write or script may have at most ${WRITE_ARGUMENTS_MAX} arguments in a cluster; split it into several commands`,
 );
+
+export const LOCK_STATS_OFF = errorReply(
+  "ERR lock statistics are off on this node; start it with --lock-stats yes",
+);

@@ -11,6 +11,7 @@ import type { KeyCounts } from "../machine/keyspace/slot-counts.ts";
 import type { TenantRecord } from "../machine/tenants.ts";
 import type { UserRecord } from "../machine/users.ts";
 import type { NodeStatus, RestoreStatus } from "../admin/status.ts";
+import type { LockStatisticsPort } from "../statistics/report.ts";
 import type { ClientNode } from "./plan.ts";
 import type { Denial, Session, TrackingOptions } from "./session.ts";
 import type {
@@ -111,6 +112,7 @@ export interface ServerPort {
   readonly aclLog: AclLogPort;
   readonly tenants: TenantPort;
   readonly historyQueries: HistoryQueryPort;
+  readonly lockStatistics: LockStatisticsPort;
   /** The parameters for CONFIG GET, named and formatted as in Redis. */
   config(): ReadonlyMap<string, string>;
   /** Sets all parameters or none, and records the change in the history. Returns null, or the complete error text. */

@@ -53,6 +53,7 @@ import { lockAcquireSpec } from "./lock/lock-acquire.ts";
 import { lockBreakSpecs } from "./lock/lock-break.ts";
 import { lockDeadlocksSpec } from "./lock/lock-deadlocks.ts";
 import { lockHelpSpec } from "./lock/lock-help.ts";
+import { lockStatsSpec } from "./lock/lock-stats.ts";
 import { lockHistorySpec } from "./lock/lock-history.ts";
 import { lockListSpec } from "./lock/lock-list.ts";
 import { lockReadSpecs } from "./lock/lock-look.ts";
@@ -136,6 +137,7 @@ export const ALL: readonly CommandSpec[] = [
   ...lockBreakSpecs,
   lockRoutesSpec,
   lockSessionSpec,
+  lockStatsSpec,
   ...lockOptionsSpecs,
   lockTicketSpec,
   lockCancelSpec,

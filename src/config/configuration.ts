@@ -116,6 +116,7 @@ export interface Configuration extends RuntimeValues {
   readonly bootstrapWaitMs: number;
   readonly ties: boolean;
   readonly enforcesAgreement: boolean;
+  readonly collectsLockStatistics: boolean;
   /** 0 if the option is not set. */
   readonly replicas: number;
   readonly zone: string;
@@ -278,6 +279,7 @@ export function buildConfiguration(parsed: ParsedOptions): Configuration {
     lockHoldLogMs: number(values, "log-lock-holds-longer-than"),
     logLevel: text(values, "log-level") as LogLevel,
     logFormat: text(values, "log-format") as LogFormat,
+    collectsLockStatistics: boolean(values, "lock-stats"),
     otlpEndpoint: text(values, "otlp-endpoint"),
     traceSlowCommands: boolean(values, "trace-slow-commands"),
     history: historyTargets(list(values, "history"), workingDirectory),

@@ -17,6 +17,7 @@ export function sharedOptions(
     ["tls-cluster", configuration.tlsCluster ? "yes" : "no"],
     ["nx-wait", `${nxWaitMs}ms`],
     ["replica-mismatch", configuration.enforcesAgreement ? "stop" : "warn"],
+    ["lock-stats", configuration.collectsLockStatistics ? "yes" : "no"],
     ["session-timeout", `${configuration.sessionTimeoutMs}ms`],
     ["balance-interval", `${configuration.balanceMs}ms`],
     ["replace-after", `${configuration.replaceAfterMs}ms`],

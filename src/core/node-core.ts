@@ -27,6 +27,8 @@ import { startTicker } from "../base/ticker.ts";
 import { AbandonCommand } from "../cluster/abandon/abandon-command.ts";
 import type { AskNode } from "../cluster/admin-request.ts";
 import { Policies } from "../cluster/policies.ts";
+import type { LockCollector } from "../statistics/collector.ts";
+import { LockStatisticsSurvey } from "../cluster/status/lock-statistics.ts";
 import { ActivityMeter } from "../cluster/status/activity.ts";
 import { SaturationWatch } from "../cluster/status/saturation.ts";
 import { Admin } from "../cluster/admin.ts";
@@ -113,6 +115,8 @@ export class NodeCore implements NodeContext {
   readonly onEvent: (event: NodeEvent) => void;
   readonly events = new Subscriptions();
   readonly reports = new PeerReports();
+  readonly lockCollector: LockCollector | null;
+  readonly lockStatistics: LockStatisticsSurvey;
   readonly stamps: StampClock;
   readonly outbound: Outbound;
   readonly load = new InFlightLimit({
@@ -202,6 +206,10 @@ export class NodeCore implements NodeContext {
       if (badReplies.allows(this.clock.monotonicMs()))
         this.onEvent({ kind: "bad-reply", to, stack: stackOf(thrown) });
     };
+    this.lockStatistics = new LockStatisticsSurvey(this, (args) => this.admin.ask(args), {
+      isOn: options.collectsLockStatistics ?? true,
+    });
+    this.lockCollector = this.lockStatistics.collector;
     this.replica = new Replica(this, options, this.#replicaHooks());
     this.checks = new ReplicaChecks(this.replica, () => this.#report());
     this.health = new NodeHealth(this, {
@@ -408,6 +416,7 @@ export class NodeCore implements NodeContext {
     this.separation.follow();
     this.#abandoned.follow();
     this.#followRoster();
+    this.lockStatistics.start();
     this.replica.start((failure) => {
       if (failure !== null) this.#stopTimers();
       ready(failure);
@@ -415,6 +424,7 @@ export class NodeCore implements NodeContext {
     this.#stopTicks = startTicker(this.scheduler, this.timings.tickMs, () => this.#onTick());
     this.#stopHousekeeping = startTicker(this.scheduler, HOUSEKEEPING_MS, () => {
       this.replica.housekeep();
+      this.lockCollector?.advanceTo(this.clock.monotonicMs());
     });
   }
 

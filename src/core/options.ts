@@ -30,6 +30,8 @@ export interface CoreOptions extends ReplicaOptions, RouterOptions {
   readonly newGroup: (seed: GroupSeed) => RecoveredGroup;
   /** Reports the progress of requests that have a trace. @default false */
   readonly traces?: boolean;
+  /** @default true */
+  readonly collectsLockStatistics?: boolean;
   /** Called when a split has given databases to another cluster. Their clients must be disconnected. */
   readonly onSplit?: () => void;
   /** Called when a group is abandoned or quarantined. Clients that may have a bound lock in it must be disconnected. */

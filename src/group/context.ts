@@ -2,6 +2,7 @@
 import type { GroupId, NodeId } from "../base/ids.ts";
 import type { Clock, Scheduler } from "../base/ports.ts";
 import type { Member } from "../paxos/members.ts";
+import type { LockCollector } from "../statistics/collector.ts";
 import type { InFlightLimit } from "./in-flight-limit.ts";
 import type { NodeEvent } from "./node-event.ts";
 import type { Outbound } from "./outbound.ts";
@@ -37,6 +38,8 @@ export interface PeerContext {
   readonly outbound: Outbound;
   /** Counts the operations that this node has accepted as a leader and not yet applied. */
   readonly load: InFlightLimit;
+  /** Null if lock statistics are off. */
+  readonly lockCollector: LockCollector | null;
   /** True if tracing is enabled. */
   readonly traces: boolean;
   readonly onEvent: (event: NodeEvent) => void;

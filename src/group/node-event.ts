@@ -64,6 +64,8 @@ export type NodeEvent =
   | { readonly kind: "bad-body"; readonly from: NodeId; readonly reason: string }
   /** A bug has kept this node from encoding the reply for a client of node `to`. */
   | { readonly kind: "bad-reply"; readonly to: NodeId; readonly stack: string }
+  /** The code for lock statistics has met a bug. */
+  | { readonly kind: "statistics-failed"; readonly stack: string }
   /** A Redlock client treats the nodes of this cluster as independent servers, so it can never get a majority. */
   | { readonly kind: "redlock" }
   /** This node could not read a snapshot from its disk and has aborted the transfer. */

@@ -3,6 +3,7 @@ import type { GroupId, NodeId, LogIndex } from "../base/ids.ts";
 import { REDLOCK_LOCKS_DATABASE } from "../base/limits.ts";
 import type { EventDemand, GroupEvent, LockEventKind, NotificationClass } from "./events.ts";
 import { demandFor, NO_OPERATION, NOTIFICATION_KINDS } from "./events.ts";
+import type { LockSampler } from "./locks/lock-sampler.ts";
 import { isRecordDatabase } from "./namespace.ts";
 
 /** One run of a node's process. */
@@ -26,7 +27,10 @@ export class EventRecorder {
   sender = NO_SENDER;
   /** The client of a running LOCK.BREAK or LOCK.REVOKE, for log entries that name no clients. */
   senderAddress = "";
+  /** Null unless this node counts the current entry in its lock statistics. */
+  sampler: LockSampler | null = null;
   #operation = NO_OPERATION;
+  #undoSamples = 0;
   #undoLength = 0;
   #undoPosition = 0;
 
@@ -64,12 +68,14 @@ export class EventRecorder {
   beginUndo(): void {
     this.#undoLength = this.list.length;
     this.#undoPosition = this.position;
+    this.#undoSamples = this.sampler?.samples.length ?? 0;
   }
 
   /** Drops the events of a script or transaction that is rolled back [E2]. */
   undo(): void {
     this.list.length = this.#undoLength;
     this.position = this.#undoPosition;
+    this.sampler?.samples.truncate(this.#undoSamples);
   }
 
   /** Assigns the next position in the log entry to a lock event [E1]. Returns true if the event has a subscriber. */

@@ -248,6 +248,8 @@ export class Executor implements OperationHost {
     keyspace.scriptKeys = keys;
     keyspace.scriptArguments = args;
     const stepLimit = stepLimitOf(keyspace);
+    const { sampler } = keyspace.events;
+    const samplesBefore = sampler?.samples.length ?? 0;
     let outcome = this.#engine.run({ sha, body, keys, args, readOnly, level, stepLimit }, script);
     keyspace.inScript = false;
     keyspace.scriptKeys = NO_TEXTS;
@@ -270,6 +272,7 @@ export class Executor implements OperationHost {
     if (outcome.kind !== "aborted" && level >= FEATURES.lockView) {
       keyspace.collections.settle();
       this.#acquireScripts.reportRejection(operation, body, outcome.reply);
+      sampler?.scriptEnded(operation, samplesBefore);
     }
     return ownsJournal ? this.#keepOrUndo(outcome, scriptRolledBack) : outcome.reply;
   }

@@ -272,6 +272,8 @@ export const FEATURES = {
   endedStreams: 17,
   /** A logged LOCK.INFO shows a free lock whose waiters are all idle places as free. */
   idlePlacesFree: 17,
+  /** Scripts know LOCK.STATS, and reject it. */
+  lockStatistics: 17,
 } as const;
 
 /** The highest feature level that this build supports. */

@@ -36,6 +36,8 @@ import { fenceVotes } from "./keyspace/redlock-votes.ts";
 import { serveBlockedPops } from "./locks/pops/elements.ts";
 import { expireDue } from "./locks/expiry.ts";
 import { grantWaiters } from "./locks/grant-waiters.ts";
+import { LockSampler } from "./locks/lock-sampler.ts";
+import type { LockSamples } from "./locks/lock-samples.ts";
 import type { StateOptions } from "./machine-state.ts";
 import { MachineState } from "./machine-state.ts";
 import type { Operation } from "./operation.ts";
@@ -142,6 +144,13 @@ export class Machine {
   /** Selects the kinds of events to build. The machine keeps the reference, so later changes of `demand` apply. */
   buildEventsFor(demand: Readonly<EventDemand>): void {
     this.#keyspace.events.demand = demand;
+  }
+
+  /** Selects the buffer that receives the lock samples of the following entries. */
+  sampleLocksInto(samples: LockSamples | null): void {
+    const { events } = this.#keyspace;
+    if (samples === (events.sampler?.samples ?? null)) return;
+    events.sampler = samples === null ? null : new LockSampler(this.#keyspace, samples);
   }
 
   /** Returns true if the entry would be skipped because its predecessor was not executed; see `entry.ts`. */

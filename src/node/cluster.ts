@@ -279,6 +279,11 @@ export function logEvent(log: Logger, event: NodeEvent): void {
         `internal error in the encoding of a reply for a client of another node; please report this bug: ${event.stack}`,
       );
       return;
+    case "statistics-failed":
+      log.warn(
+        `internal error in the lock statistics, which may have lost their counts; please report this bug: ${event.stack}`,
+      );
+      return;
     case "redlock":
       log.warn(
         "a Redlock client is requesting one lock from several nodes of this cluster: the nodes " +

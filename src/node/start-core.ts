@@ -124,6 +124,7 @@ export async function startCore(parts: CoreParts): Promise<StartedCore> {
       pinnedLevel: configuration.pinnedLevel,
       divergences: divergenceFiles(configuration.directory, log),
       enforcesAgreement: configuration.enforcesAgreement,
+      collectsLockStatistics: configuration.collectsLockStatistics,
       ties: configuration.ties,
       awaitsRestore: configuration.awaitsRestore && !configuration.join,
       startedEmpty: bootstrap.isEmpty,

@@ -436,6 +436,10 @@ export class GroupReplica implements ReplicaPort, GroupState {
       if (this.#context.traces) reportStep(batch.sinks, "chosen", { group: this.id, slot: index });
       this.#replies.begin(batch);
     } else if (!isVoid && index <= this.paxos.receivedVotes.committedIndex) this.early.begin(entry);
+    // Only its proposer counts an entry, so that no replica, new leader or replay counts it again.
+    this.#machine.sampleLocksInto(
+      own === null ? null : (this.#context.lockCollector?.samples ?? null),
+    );
     const replies = this.#machine.apply(entry, index, batch?.reads, this.#host.budgets.entries);
     this.#unfinishedBringsSlots = this.#machine.isMidEntry && entry.operations.some(mayBringSlots);
     this.#sliceApplied(decided, replies);
@@ -450,6 +454,7 @@ export class GroupReplica implements ReplicaPort, GroupState {
     if (this.#unfinished === null) this.#entryApplied(decided);
     this.#host.hooks.entryApplied(this.id, this.#machine.events, this.#lastOrigins);
     this.#events.afterSlice();
+    this.#context.lockCollector?.collect();
   }
 
   #entryApplied({ index, value, members }: Decided): void {

@@ -12,6 +12,7 @@ import type { HostedGroup } from "../group/hosted-group.ts";
 import type { GroupsSink } from "../group/request.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { RoutedSink, SendMethod } from "./lane.ts";
+import type { Reply } from "../base/reply.ts";
 import type { Routes } from "./routes.ts";
 
 export interface RouterOptions {
@@ -88,6 +89,8 @@ export interface NodeContext extends PeerContext {
   readonly health: { readonly degradation: Degradation | null; readonly repeatedOutages: number };
   /** See `ActivityMeter`. */
   readonly activity: { ofMembers(): CommandTotals };
+  /** See `LockStatisticsSurvey`. */
+  readonly lockStatistics: { report(databases: string): Reply };
   /** See `ClientService`. */
   readonly clients: { prepareRemoval(node: NodeId): boolean };
   /** Sends an operation to the group that owns its keys, even if they are being moved: see `Router`. */

@@ -217,6 +217,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     usersState: (user) => server.usersState(user),
     aclLog: new AclLog(),
     historyQueries: options.historyQueries,
+    lockStatistics: node.lockStatistics,
     tenants: new Tenants(node.catalog, {
       clock,
       events: node.events,

@@ -254,6 +254,7 @@ export function fakeServer(
       records: () => [],
     },
     aclLog: new AclLog(),
+    lockStatistics: { collector: null, query: () => undefined },
     historyQueries: { query: (_, done) => done({ kind: "off" }) },
     config: () => settings,
     setConfig: (pairs) => {

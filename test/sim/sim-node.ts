@@ -289,6 +289,7 @@ export class SimNode {
             if (frontEnd?.onInternalError === undefined) throw new Error(event.stack);
             frontEnd.onInternalError(event.stack);
           }
+          if (event.kind === "statistics-failed") throw new Error(event.stack);
           this.#witness.event(event);
         },
         compiles: (sha, body) =>

@@ -32,6 +32,7 @@ const layers = [
     holds: "keeps an application's connections open when a node fails",
   },
   { folder: "admin", rank: 2, pure: true, holds: "errors and replies of administrative commands" },
+  { folder: "statistics", rank: 2, pure: true, holds: "lock statistics by name pattern" },
   { folder: "wire", rank: 3, pure: true, holds: "message, log and snapshot codecs" },
   { folder: "commands", rank: 3, pure: true, holds: "command definitions" },
   { folder: "transport", rank: 3, pure: false, holds: "peer connections, TLS" },

@@ -10,7 +10,14 @@ import type { Session } from "../session.ts";
 import type { CommandSpec } from "../spec.ts";
 
 /** These commands neither block nor change the connection, so they can run with a copy of its session. */
-const COMMANDS = ["LOCK.INFO", "LOCK.QUEUE", "LOCK.LIST", "LOCK.REVOKE", "LOCK.BREAK"];
+const COMMANDS = [
+  "LOCK.INFO",
+  "LOCK.QUEUE",
+  "LOCK.LIST",
+  "LOCK.STATS",
+  "LOCK.REVOKE",
+  "LOCK.BREAK",
+];
 
 type Planner = (args: readonly string[], session: Session, server: ServerPort) => Plan;
 

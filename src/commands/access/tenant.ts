@@ -249,7 +249,7 @@ function planShow(
 
 const HELP_LINES = [
   "CALL <name> <command> [<arg> ...]",
-  "    Run LOCK.INFO, LOCK.QUEUE, LOCK.LIST, LOCK.REVOKE or LOCK.BREAK in a tenant.",
+  "    Run LOCK.INFO, LOCK.QUEUE, LOCK.LIST, LOCK.STATS, LOCK.REVOKE or LOCK.BREAK in a tenant.",
   "DEL <name>",
   "    Delete a tenant and all its keys. The tenant must have no users.",
   "GET <name>",

@@ -2,6 +2,7 @@
 import { present } from "../../base/assert.ts";
 import type { HistoryStatus } from "../../base/history-sink.ts";
 import { isTenantDatabase, listingDatabase } from "../../machine/namespace.ts";
+import { exampleOf } from "../../statistics/name-pattern.ts";
 import { connectionSpecs } from "../redis/connection.ts";
 import type { CommandMetadata } from "../metadata.ts";
 import type { SessionAccess } from "../session.ts";
@@ -43,6 +44,14 @@ export function maySeeLock(viewer: Viewer, db: number, key: string): boolean {
   if (db === viewer.db || listingDatabase(db) === 0) return true;
   if (isTenantDatabase(db)) return access.denial(TENANT_GET, ["tenant", "get", ""]) === null;
   return access.denial(SELECT, ["select", String(db)]) === null;
+}
+
+/** No rule can match this text literally, or with a `?` for each character. */
+const UNKNOWN_ID = "\u0100".repeat(64);
+
+/** True if the viewer may read every lock that matches a name pattern. Null stands for all names. */
+export function maySeePattern(viewer: Viewer, db: number, pattern: string | null): boolean {
+  return ["", UNKNOWN_ID].every((id) => maySeeLock(viewer, db, exampleOf(pattern ?? "*", id)));
 }
 
 export const HIDDEN_CAUSE = "an administrator can see the cause";

@@ -115,6 +115,7 @@ function remove({ value: set, ...place }: Place<SortedSet>, members: readonly st
     return score === null ? [] : [{ member, score }];
   });
   take({ value: set, ...place }, found, "zrem");
+  if (found.length === 0) place.keyspace.events.sampler?.missed(place.db, place.key, members);
   return found.length;
 }
 

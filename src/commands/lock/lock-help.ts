@@ -42,6 +42,8 @@ export const HELP_LINES: readonly string[] = [
   "    Return the session ID of this connection, or resume an earlier session.",
   "LOCK.SETOPTIONS <key> [LIMIT <limit>] [POLICY FIFO|PRIORITY] [MAXTTL <maxttl-ms>] [DELAY <delay-ms>] [MAXWAITERS <maxwaiters>]",
   "    Set options of a lock. A value of 0 removes an option.",
+  "LOCK.STATS [HOUR] [ALL]",
+  "    Return statistics by name pattern, for the last five minutes or the last hour.",
   "LOCK.TICKET <ticket> [WAIT <wait-ms>]",
   "    Return the state of an asynchronous request, and claim the lock if it was granted.",
   "LOCK.TOKEN <key> [OWNER <owner>]",

@@ -80,6 +80,14 @@ export const LOGS_OPTIONS = [
     danger: "Log collectors need json.",
   },
   {
+    name: "lock-stats",
+    section: "Logs",
+    ...YES_OR_NO,
+    default: true,
+    meaning: "Collects lock statistics by name pattern for the groups that this node leads.",
+    danger: "With no, nothing reports leases that are too short. Use the same value on all nodes.",
+  },
+  {
     name: "otlp-endpoint",
     section: "Logs",
     kind: "url",

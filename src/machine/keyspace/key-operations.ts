@@ -60,7 +60,11 @@ function withOverdueFields(keyspace: Keyspace, db: number, key: string): Item | 
 export function deleteIf(keyspace: Keyspace, operation: OperationOf<"delex">): Reply {
   const item = keyspace.lookup(operation.db, operation.key);
   if (operation.when !== "always" && isNonString(item)) return WRONG_TYPE;
-  if (item === null || !holds(operation.when, item.value, operation.compare)) return 0;
+  if (item === null || !holds(operation.when, item.value, operation.compare)) {
+    const { db, key, when, compare } = operation;
+    if (when === "ifeq") keyspace.events.sampler?.missed(db, key, [compare]);
+    return 0;
+  }
   keyspace.remove(item);
   return 1;
 }

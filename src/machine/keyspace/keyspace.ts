@@ -438,6 +438,8 @@ export class Keyspace implements KeyspacePort {
     }
     const lock = lockOf(item);
     const isShared = lock !== null && lock.mode !== "exclusive";
+    if (item.content === null && isLock(item))
+      this.events.sampler?.leaseChanging(item, item.deadlineMs, deadlineMs);
     if (!regrant && !isShared && item.value === value) {
       this.extend(item, deadlineMs);
       if (lock !== null) this.locks.renewed(lock);

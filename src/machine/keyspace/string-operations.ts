@@ -48,6 +48,7 @@ export function set(keyspace: Keyspace, operation: SetOperation): Reply {
     (isFenced || voteError === HELD_ELSEWHERE || keyspace.locks.isReserved(db, key, value));
   if (isReserved || !holds(operation.when, old, operation.compare)) {
     if (operation.when === "nx") keyspace.locks.notifier.rejectedSet(operation, null);
+    if (operation.when === "ifeq") keyspace.events.sampler?.missed(db, key, [operation.compare]);
     if (isReserved && answer === "old") return KEPT_FOR_OTHERS;
     return answer === "old" ? old : answer === "integer" ? 0 : null;
   }

@@ -365,6 +365,7 @@ function grantOrEnqueue(
     const lock = locks.find(db, first);
     const rival = lock?.queue?.first() ?? null;
     if (rival !== null && rival.owner !== owner && isUpgrade(keyspace, rival)) {
+      keyspace.events.sampler?.samples.add("deadlock", db, first);
       return deadlock([owner, rival.owner, owner]);
     }
   }

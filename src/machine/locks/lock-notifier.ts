@@ -99,6 +99,7 @@ export class LockNotifier {
     if (holder === null && this.#host.votes.counts(item.db)) return;
     this.changed(item.db, item.key);
     if (item.content !== null || !isLock(item)) return;
+    if (this.#events.sampler !== null) this.#sample(kind, item, item, item.deadlineMs, item.value);
     if (this.#next(kind)) this.#addHold(kind, item, holder, reason);
   }
 
@@ -110,6 +111,7 @@ export class LockNotifier {
     reason: string,
   ): void {
     this.changed(key.db, key.key);
+    this.#sample(kind, key, hold, earlier(hold.deadlineMs, key.deadlineMs), hold.owner);
     if (this.#next(kind)) this.#addCollectionHold(kind, key, hold, reason);
   }
 
@@ -127,6 +129,8 @@ export class LockNotifier {
     const published = this.#admitEnded(key.db, holds.size) ? holds.size : 1;
     for (const hold of ordered.slice(0, published))
       this.notifyOfCollectionHold(kindOf(hold), key, hold, reason);
+    for (const hold of ordered.slice(published))
+      this.#sample(kindOf(hold), key, hold, earlier(hold.deadlineMs, key.deadlineMs), hold.owner);
     if (!this.#history.isOn) return;
     this.#isPublished = false;
     for (const hold of ordered.slice(published))
@@ -174,7 +178,21 @@ export class LockNotifier {
     }
     if (isEnding(kind)) this.#sequences.touch(lock.db, lock.key, holder.owner);
     this.changed(lock.db, lock.key);
+    this.#sample(kind, lock, holder, holder.deadlineMs, holder.owner);
     if (this.#next(kind)) this.#addHold(kind, holder, holder, reason);
+  }
+
+  #sample(
+    kind: LockEventKind,
+    key: Key,
+    hold: Item | Holder | CollectionHold,
+    deadlineMs: Millis,
+    owner: string,
+  ): void {
+    const { sampler } = this.#events;
+    if (sampler === null) return;
+    sampler.hold(kind, key, hold, deadlineMs, owner);
+    if (kind === "acquired" && this.granting !== null) sampler.waited(key, this.granting);
   }
 
   /**
@@ -251,6 +269,7 @@ export class LockNotifier {
 
   /** Reports a request that was neither granted nor queued. `reply` is an error, or nil for a busy lock. */
   rejected(request: Acquisition, key: string, reply: Reply): void {
+    this.#events.sampler?.samples.add("refused", request.db, key);
     if (!this.#next("rejected")) return;
     this.#add(
       "rejected",
@@ -274,7 +293,9 @@ export class LockNotifier {
    */
   rejectedAttempt(key: Key, request: Request, reply: Reply): void {
     if (this.#host.database(key.db).get(key.key)?.tokenEpoch === NO_TOKEN_EPOCH) return;
-    if (this.#host.votes.counts(key.db) || !this.#next("rejected")) return;
+    if (this.#host.votes.counts(key.db)) return;
+    this.#events.sampler?.samples.add("refused", key.db, key.key);
+    if (!this.#next("rejected")) return;
     const details = requestDetails(request, reply, NO_WAIT);
     this.#add("rejected", key, plainClient(this.#host.client), details);
   }
@@ -283,6 +304,7 @@ export class LockNotifier {
   denied(kind: DenialKind, waiter: Waiter, reply: Reply, locks = locksOf(waiter)): void {
     if (waiter.lock instanceof ElementQueue) return;
     for (const lock of locks) {
+      this.#events.sampler?.denied(kind, lock, waiter);
       if (!this.#next(kind)) continue;
       const wait = { queuePosition: 0, waitedMs: this.#waitedMs(waiter), waiter };
       this.#add(kind, lock, waiter, requestDetails(waiter, reply, wait));

@@ -39,12 +39,24 @@ export function acquireAllInOrder(keyspace: Keyspace, operation: LockAcquireAllO
 }
 
 export function renewInOrder(keyspace: Keyspace, operation: LockRenewOperation): Reply {
-  if (operation.sequence === undefined) return renew(keyspace, operation);
-  return inOrder(keyspace, operation, [operation.key], () => renew(keyspace, operation));
+  const { db, key, owner, sequence } = operation;
+  const reply =
+    sequence === undefined
+      ? renew(keyspace, operation)
+      : inOrder(keyspace, operation, [key], () => renew(keyspace, operation));
+  if (reply === null) keyspace.events.sampler?.missed(db, key, [owner]);
+  return reply;
 }
 
 export function releaseInOrder(keyspace: Keyspace, operation: LockReleaseOperation): Reply {
-  if (operation.sequence === undefined) return release(keyspace, operation);
+  const { db, key, owner, sequence, withdraw } = operation;
+  const reply =
+    sequence === undefined ? release(keyspace, operation) : releaseNumbered(keyspace, operation);
+  if (reply === 0 && withdraw !== true) keyspace.events.sampler?.missed(db, key, [owner]);
+  return reply;
+}
+
+function releaseNumbered(keyspace: Keyspace, operation: LockReleaseOperation): Reply {
   return inOrder(keyspace, operation, [operation.key], (records) => {
     const record = records[0] as SequenceRecord;
     const hadWaiter = endWait(keyspace, record);

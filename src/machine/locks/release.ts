@@ -84,6 +84,7 @@ export function renew(keyspace: Keyspace, operation: LockRenewOperation): Reply 
   // With several reentrant holds, a renewal must not shorten the lease that the others rely on.
   const isShorter = wanted !== 0 && (before === 0 || wanted < before);
   const deadlineMs = isShorter && (holder?.holds ?? 1) > 1 ? before : wanted;
+  keyspace.events.sampler?.leaseChanging(item, before, deadlineMs);
   setGrantLease(keyspace, grant, deadlineMs);
   const suspendedSharedHold =
     lock === null ? null : keyspace.locks.holders.suspendedSharedHoldOf(lock);

@@ -1,0 +1,87 @@
+/** Translates the changes of locks into samples. It only reads the state. */
+import type { Millis } from "../../base/ids.ts";
+import type { DenialKind, LockEventKind } from "../events.ts";
+import type { Database } from "../keyspace/database.ts";
+import { isLock, lockOf } from "./lock-facts.ts";
+import type { Waiter } from "./lock-records.ts";
+import { Place } from "./lock-records.ts";
+import type { LockSamples, SampleKind } from "./lock-samples.ts";
+
+interface Host {
+  readonly nowMs: Millis;
+  databaseIfInUse(db: number): Database | null;
+}
+
+interface Key {
+  readonly db: number;
+  readonly key: string;
+}
+
+/** Lock libraries pass their owner among the first arguments of a script, and few keys. */
+const MISSED_NAMES_MAX = 8;
+
+/** Redisson's write lock appends this to its owner. */
+const WRITE_SUFFIX = ":write";
+
+export class LockSampler {
+  readonly samples: LockSamples;
+  readonly #host: Host;
+
+  constructor(host: Host, samples: LockSamples) {
+    this.#host = host;
+    this.samples = samples;
+  }
+
+  /** Notes the grant, renewal or end of a hold. `deadlineMs` is 0 without a lease. */
+  hold(
+    kind: LockEventKind,
+    { db, key }: Key,
+    hold: { readonly sinceMs: Millis },
+    deadlineMs: Millis,
+    owner: string,
+  ): void {
+    if (kind === "revoked") return;
+    const sample = this.samples.add(kind as SampleKind, db, key);
+    sample.elapsedMs = this.#host.nowMs - hold.sinceMs;
+    sample.spanMs = deadlineMs === 0 ? 0 : deadlineMs - hold.sinceMs;
+    if (kind === "expired") sample.owner = owner;
+  }
+
+  waited({ db, key }: Key, { arrivedMs }: Waiter): void {
+    this.samples.add("waited", db, key).elapsedMs = this.#host.nowMs - arrivedMs;
+  }
+
+  /** A polling client's place also ends when it has only tried once, so that is no failed wait. */
+  denied(kind: DenialKind, lock: Key, waiter: Waiter): void {
+    if (kind === "cancelled" || waiter instanceof Place) return;
+    this.samples.add(kind === "rejected" ? "refused" : kind, lock.db, lock.key);
+    this.waited(lock, waiter);
+  }
+
+  /** Call this before the deadline of a lock changes. */
+  leaseChanging({ db, key }: Key, beforeMs: Millis, afterMs: Millis): void {
+    if (afterMs !== 0 && afterMs < beforeMs) this.samples.add("shortened", db, key);
+  }
+
+  /** Notes a release or renewal that had no effect. Any of `names` may be its owner. */
+  missed(db: number, key: string, names: readonly string[]): void {
+    const item = this.#host.databaseIfInUse(db)?.get(key) ?? null;
+    // The scripts of a rate limiter, for example, pass the value with which their counter began.
+    if (item !== null && !isLock(item)) return;
+    for (const name of names.slice(0, MISSED_NAMES_MAX)) {
+      const owner = name.endsWith(WRITE_SUFFIX) ? name.slice(0, -WRITE_SUFFIX.length) : name;
+      const holders = item && (item.content?.holds ?? lockOf(item)?.sharedHolders);
+      if (item?.value !== owner && holders?.has(owner) !== true)
+        this.samples.add("missed", db, key).owner = owner;
+    }
+  }
+
+  /** A script that has changed no lock and was refused none may be a late release or renewal. */
+  scriptEnded(
+    { db, keys, args }: { db: number; keys: readonly string[]; args: readonly string[] },
+    lengthBefore: number,
+  ): void {
+    if (this.samples.hasOutcomeSince(lengthBefore)) return;
+    for (const key of keys.slice(0, MISSED_NAMES_MAX)) this.missed(db, key, args);
+  }
+}

@@ -1,0 +1,43 @@
+/** Decides whether a pattern's lease is too short. The command, the dashboard and the metrics all use this rule. */
+import type { Counts } from "./tally.ts";
+
+/** From the strongest evidence to the weakest. */
+export const LEASE_WARNINGS = ["late", "expiring", "near-expiry"] as const;
+
+export type LeaseWarning = (typeof LEASE_WARNINGS)[number];
+
+export interface Windows {
+  /** Null for the row of all other patterns. */
+  readonly pattern: string | null;
+  readonly recent: Readonly<Counts>;
+  /** Includes `recent`. */
+  readonly hour: Readonly<Counts>;
+}
+
+/** Rarer expiries are more likely to be crashes than overruns. A single late release always counts. */
+const SHARE_MIN = 0.01;
+
+/** Fewer releases say nothing about how a pattern is normally used. */
+const RELEASES_MIN = 3;
+
+export function leaseWarning(row: Windows, window: "recent" | "hour"): LeaseWarning | null {
+  const { late, released, expired, nearExpiry, renewals } = row[window];
+  if (late > 0) return "late";
+  // That row mixes locks with keys that are meant to expire.
+  if (row.pattern === null) return null;
+  const least = SHARE_MIN * (released + expired);
+  if (expired > 0 && expired >= least && isNormallyReleased(row)) return "expiring";
+  // A library that renews just in time also releases some holds just before their first renewal.
+  return nearExpiry > renewals && nearExpiry >= least ? "near-expiry" : null;
+}
+
+/** Idempotency keys are seldom released. ShedLock ends a short job by shortening the lease, and releases after a long one. */
+function isNormallyReleased({ recent, hour }: Windows): boolean {
+  const isMost = (released: number, grants: number): boolean =>
+    released >= RELEASES_MIN && 2 * released >= grants;
+  if (2 * hour.shortened >= hour.expired) return false;
+  return (
+    isMost(hour.released, hour.grants) ||
+    isMost(hour.released - recent.released, hour.grants - recent.grants)
+  );
+}
