@@ -73,6 +73,14 @@ export class Intake {
     this.backlog = new AcceptBacklog(ports, () => this.#endYield());
   }
 
+  /** True while many connections of one tenant are behind. */
+  get isOverloaded(): boolean {
+    if (this.lag.crowds.size === 0) return false;
+    const nowMs = this.#clock.monotonicMs();
+    for (const { largeUntilMs } of this.lag.crowds.values()) if (nowMs < largeUntilMs) return true;
+    return false;
+  }
+
   /** The input after which a waiting connection stops reading its socket. */
   get bytesPerConnection(): number {
     return BUFFERED_BYTES_MAX / this.#waiting.size;

@@ -368,6 +368,7 @@ export class Server {
       failed: (address, place, thrown) => this.#failed(address, place, thrown),
       warn: this.#warn,
       busyMs: this.#busyMs,
+      isOverloaded: () => this.intake.isOverloaded,
       isLeaving: () => this.#stopping || this.#evacuation !== null,
       run: (args, connection) => this.#run(args, connection),
       connect: (socket, address, localAddress) => {

@@ -180,6 +180,23 @@ suite("streams on a simulated node", (test) => {
     assert.is(reports(), 12);
   });
 
+  test("an overloaded node also reports its work in short iterations", () => {
+    for (const [overloadMs, expected] of [
+      [0, 0],
+      [Infinity, 5],
+    ] as const) {
+      const node = new TestNode();
+      const link = node.run("INCR k");
+      node.frontEnd.intake.lag.crowds.set(0, { size: 0, largeUntilMs: overloadMs });
+      for (let round = 0; round < 10; round += 1) {
+        node.frontEnd.busyMs += 30;
+        link.send(link.data("INCR k"));
+      }
+      const reports = link.frames.filter((frame) => frame.kind === "status" && !frame.isReply);
+      assert.is(reports.length, expected);
+    }
+  });
+
   test("a subscriber that comes from a node that was ahead gets only later messages", () => {
     const node = new TestNode();
     const publish = (text: string): TestLink => node.run(`EVAL "${CALL}" 0 publish c ${text}`);

@@ -193,16 +193,19 @@ suite("server/overload", (test) => {
       const stage = new Stage();
       const clients = stage.connect(300, FIRST_TENANT_DATABASE);
       const [slowMs, batch, rounds] = [600, 3, 14];
+      let wasOverloaded = false;
       for (let round = 1; round <= rounds; round += 1) {
         const before = stage.started;
         for (const client of clients) client.send(command, batch);
         await stage.iterate(slowMs);
         const started = stage.started - before;
+        wasOverloaded ||= stage.server.intake.isOverloaded;
         assert.ok(round < 4 || started >= 100, `${started} writes in round ${round}`);
         const unanswered = Math.max(...clients.map(({ sent, replies }) => sent - replies.length));
         const oldestMs = (unanswered / batch) * slowMs;
         assert.ok(oldestMs <= WAIT_MS_MAX + 4 * slowMs, `${oldestMs} ms in round ${round}`);
       }
+      assert.ok(wasOverloaded);
       await stage.drain(clients, 1);
       assert.is(count(clients, "+OK"), stage.started);
       assert.is(count(clients, REJECTED), clients.length * batch * rounds - stage.started);

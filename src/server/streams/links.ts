@@ -50,6 +50,8 @@ export interface LinkServer {
   isLeaving(): boolean;
   /** Returns the total time in which the event loop has not been idle. */
   busyMs(): Millis;
+  /** True while many clients are behind with their commands, see `InputLag`. */
+  isOverloaded(): boolean;
   run(args: readonly string[], connection: Connection): void;
   /** Opens a connection that counts against `maxclients`, or returns the error for its client. */
   connect(socket: Socket, address: string, localAddress: string): Connection | ErrorReply;
@@ -205,7 +207,8 @@ export class Links {
     const busyMs = this.#server.busyMs();
     const periodMs = BUSY_MS.least + BUSY_MS.perLink * this.#links.size;
     const periods = Math.floor((busyMs - this.#reportedBusyMs) / periodMs);
-    if (isFlush || periods > 0) this.#reportedBusyMs = busyMs;
+    // An overloaded node reports short iterations too. A move would repeat a backlog that could not be rejected any more.
+    if (periods > 0 || (isFlush && !this.#server.isOverloaded())) this.#reportedBusyMs = busyMs;
     if (periods <= 0) return;
     const status = this.#status("unasked");
     for (const link of this.#links.values())
