@@ -16,6 +16,7 @@ import type { AgentPorts, Conflict, Pipe, PipeEvents } from "./ports.ts";
 import { Relay } from "./relay.ts";
 import { Reporter } from "./reporter.ts";
 import { Return } from "./return.ts";
+import { place } from "./room.ts";
 import type { SelfReport } from "./self-report.ts";
 import type { StreamOwner } from "./stream.ts";
 import { Stream } from "./stream.ts";
@@ -62,7 +63,7 @@ export class Agent {
   readonly #waiting = new Set<Stream>();
   /** The streams that receive messages on a link. Only heartbeats and probes show that their node has failed. */
   readonly #listening = new Set<Stream>();
-  /** The streams that wait for a link or for the end of an outage, each with the time since when. */
+  /** The streams that wait for a link, for room or for the end of an outage, each with the time since when. */
   readonly #homeless = new Map<Stream, Millis>();
   /** The link for new streams. */
   #current: Link<Stream> | null = null;
@@ -114,7 +115,7 @@ export class Agent {
         if (isListening) this.#listening.add(stream);
         else this.#listening.delete(stream);
       },
-      isCurrent: (link) => link === this.#current || this.#current === null,
+      keepsStreams: (link) => this.#keepsStreams(link),
       closed: (stream) => {
         this.#streams.delete(stream);
         this.#homeless.delete(stream);
@@ -241,13 +242,32 @@ export class Agent {
     if (this.#homeless.has(stream)) return;
     if (this.#current !== null) {
       this.#return.hasStreams = true;
-      stream.continueOn(this.#current);
+      if (stream.link !== null) return stream.continueOn(stream.link);
+      if (this.#attach(stream, this.#current)) return;
     } else if (this.#isRelaying && this.#relay !== null && stream.isNew) {
-      this.#startRelay(stream, this.#relay.address);
-    } else {
-      this.#homeless.set(stream, this.#ports.clock.monotonicMs());
-      this.#schedule(TICK_MS.busy);
+      return this.#startRelay(stream, this.#relay.address);
     }
+    this.#homeless.set(stream, this.#ports.clock.monotonicMs());
+    this.#schedule(TICK_MS.busy);
+  }
+
+  /** Returns false if the stream must wait for a node that has room. */
+  #attach(stream: Stream, current: Link<Stream>): boolean {
+    const nowMs = this.#ports.clock.monotonicMs();
+    const usable = (): Link<Stream>[] => {
+      const open = this.#targetsOfMoves(nowMs).filter((link) => this.#judge.responds(link, nowMs));
+      return [...open.filter((link) => this.#judge.works(link, nowMs)), ...open];
+    };
+    const possible = (): (Link<Stream> | null)[] => this.#links.possible(nowMs);
+    const placement = place(stream, { current, usable, possible }, nowMs);
+    if (placement !== null) stream.attach(placement.link, placement.mayOverflow);
+    return placement !== null;
+  }
+
+  /** A stream that leaves its node gives up its place there, so none does while the current node may have no room. */
+  #keepsStreams(link: Link<Stream>): boolean {
+    const current = this.#current;
+    return link === current || current === null || current.isCrowded(link.heardAtMs);
   }
 
   #relaysTo(address: string): Relay[] {
@@ -297,6 +317,7 @@ export class Agent {
     this.#choose(nowMs);
     this.#leaveRetiredLinks(nowMs);
     this.#considerReturn(nowMs);
+    if (this.#current !== null) this.#placeHomeless(() => true);
     this.#endWaits(nowMs);
     this.#reporter.tick(nowMs);
     this.#ended.send();
@@ -444,6 +465,7 @@ export class Agent {
     if (current === null || move === null) return;
     this.#vacate(move.reason);
     this.#use(move.link);
+    if (this.#keepsStreams(current)) return;
     for (const stream of [...current.streams.values()]) stream.leaveIfIdle();
   }
 

@@ -91,6 +91,8 @@ export interface OpenFrame extends OnStream {
   readonly resentThrough: number;
   /** Absent before revision 2. */
   readonly history?: StreamHistory;
+  /** Present if a node without room should close the stream as `full`, instead of returning an error. Since revision 4. */
+  readonly mayOverflow?: true;
 }
 
 /** The history of a stream on its earlier links. */
@@ -211,8 +213,9 @@ export interface PartFrame extends OnStream {
  * - `refused`: the stream could not be opened or restored.
  * - `dismissed`: the stream should continue on another node. No command after the answered offset has started.
  * - `dropped`: like `dismissed`, but those commands may have run.
+ * - `full`: like `dismissed`, because the node has no room for the connection or its login. It needs `mayOverflow`.
  */
-export const CLOSE_REASONS = ["ended", "refused", "dismissed", "dropped"] as const;
+export const CLOSE_REASONS = ["ended", "refused", "dismissed", "dropped", "full"] as const;
 
 export type CloseReason = (typeof CLOSE_REASONS)[number];
 
@@ -434,6 +437,7 @@ function writeOpen(writer: ByteWriter, frame: OpenFrame): void {
   writer.varint(frame.history.waitedMs);
   writer.varint(frame.history.attempt);
   if (frame.history.noBarrierThrough !== undefined) writer.varint(frame.history.noBarrierThrough);
+  if (frame.mayOverflow === true) writer.u8(1);
 }
 
 function writeLogin(writer: ByteWriter, login: Login | null): void {
@@ -565,6 +569,7 @@ function readOpen(reader: ByteReader, handle: number): OpenFrame | null {
         ...(reader.remaining > 0 && { noBarrierThrough: reader.varint() }),
       },
     }),
+    ...(reader.remaining > 0 && readFlag(reader) && { mayOverflow: true }),
   };
   const { id, port, state, restart, answered, resentThrough } = frame;
   // Offsets must remain exact integers while the stream grows.

@@ -34,6 +34,9 @@ const YOUNG_MS: Millis = 2_000;
 /** An unready node has this long to report that it has no leader, or to become ready after it has found one. */
 const UNREADY_MS: Millis = 2_000;
 
+/** A node counts as crowded for this long after it has turned a stream away. */
+const CROWDED_MS: Millis = 60_000;
+
 /** The work that is expected to follow each report of a busy node, and the longest such backlog. */
 const BURST_MS = { perReport: 150, most: 2_000 };
 
@@ -72,6 +75,8 @@ export class Link<Stream extends LinkedStream> {
   readonly distance: Distance;
   /** When the node should have worked through the bursts of input that it has reported. */
   busyUntilMs: Millis = -Infinity;
+  /** When the node last had no room for a stream. */
+  fullAtMs: Millis = -Infinity;
   #acceptedAtMs: Millis = Infinity;
   /** When the node last found a leader again. Infinity while it has none. */
   #ledAtMs: Millis = -Infinity;
@@ -133,6 +138,10 @@ export class Link<Stream extends LinkedStream> {
   /** True while the node may lack messages that a subscriber of another node still needs. It keeps them from its first link on. */
   isYoung(nowMs: Millis): boolean {
     return nowMs - this.#acceptedAtMs < YOUNG_MS;
+  }
+
+  isCrowded(nowMs: Millis): boolean {
+    return nowMs - this.fullAtMs < CROWDED_MS;
   }
 
   /** True while the link needs frequent probes to measure its distance. */

@@ -111,6 +111,15 @@ export class Links<Stream extends LinkedStream> {
     return this.#targets.filter(({ link, failures }) => link === null && failures === 0).length;
   }
 
+  /** Returns the open links whose nodes are not leaving, and a null for each address that may soon have one. */
+  possible(nowMs: Millis): (Link<Stream> | null)[] {
+    const awaited = this.#targets.filter(
+      (target) => (target.link === null && target.failures === 0) || isDialling(target, nowMs),
+    );
+    const staying = this.open().filter(({ status }) => status?.state !== "leaving");
+    return [...staying, ...awaited.map(() => null)];
+  }
+
   /** Returns the address of a node that serves clients, but cannot carry streams. */
   relayAddress(nowMs: Millis): string | null {
     const serves = ({ link, isOlderRelease, isConfigured, isOwn }: Target<Stream>): boolean => {
@@ -223,7 +232,7 @@ export class Links<Stream extends LinkedStream> {
     );
   }
 
-  /** Links to the first of the targets that lead to different working nodes, and to those that may be nearer. */
+  /** Links to the first of the targets that lead to different working nodes with room, and to those that may be nearer. */
   #keepLinks(targets: readonly Target<Stream>[], nowMs: Millis): void {
     let [promising, proven] = [0, 0];
     const searched = this.#searched(nowMs);
@@ -253,7 +262,7 @@ export class Links<Stream extends LinkedStream> {
       }
       // Parked connections matter only until the load balancer has placed the next one.
       if (target.link?.status !== null) target.closeParked();
-      if (target.isDuplicate) continue;
+      if (target.isDuplicate || target.link?.isCrowded(nowMs) === true) continue;
       if (isDialling(target, nowMs) || this.#works(target, nowMs)) promising += 1;
       if (this.#isProven(target, nowMs)) proven += 1;
     }

@@ -2,7 +2,7 @@
 import { latin1 } from "../base/bytes.ts";
 import type { EndedStream } from "../base/command-name.ts";
 import { STREAM_ID_BYTES } from "../base/command-name.ts";
-import type { Millis } from "../base/ids.ts";
+import type { Millis, NodeId } from "../base/ids.ts";
 import { AGENT_KEPT_BYTES_MAX, STREAM_KEPT_BYTES_MAX } from "../base/limits.ts";
 import type { CloseFrame, Login, OutFrame } from "./frames.ts";
 import { DATA_OVERHEAD_BYTES, LATEST_REVISION, REVISIONS, WINDOW_BYTES } from "./frames.ts";
@@ -34,8 +34,8 @@ export interface StreamOwner {
   waits(stream: Stream, isWaiting: boolean): void;
   /** Called when the stream begins or ceases to receive messages on a link. */
   listens(stream: Stream, isListening: boolean): void;
-  /** True if new streams use this link. Idle streams leave the others. */
-  isCurrent(link: Link<Stream>): boolean;
+  /** False if the link's streams should leave when they are idle. */
+  keepsStreams(link: Link<Stream>): boolean;
   closed(stream: Stream): void;
 }
 
@@ -43,6 +43,8 @@ export class Stream implements PipeEvents, LinkedStream {
   /** When the stream began to wait, or last received a reply. */
   progressAtMs: Millis = 0;
   hasClientLeft = false;
+  /** Set while the stream looks for room: the nodes that have turned it away, and since when. */
+  search: { readonly fullNodes: NodeId[]; readonly sinceMs: Millis } | null = null;
   #link: Link<Stream> | null = null;
   #handle = 0;
   readonly #owner: StreamOwner;
@@ -203,7 +205,7 @@ export class Stream implements PipeEvents, LinkedStream {
   }
 
   /** Opens or resumes the stream on a link. It must be detached. */
-  attach(link: Link<Stream>): void {
+  attach(link: Link<Stream>, mayOverflow = false): void {
     this.#link = link;
     this.#handle = link.add(this);
     // A password may change. Under another user, a resent command would have another name and run again.
@@ -239,6 +241,7 @@ export class Stream implements PipeEvents, LinkedStream {
           }),
         },
       }),
+      ...(mayOverflow && link.revision >= REVISIONS.v0_14 && { mayOverflow }),
     });
     this.#send();
   }
@@ -252,6 +255,7 @@ export class Stream implements PipeEvents, LinkedStream {
   /** Leaves the link, on which the unanswered commands may run or have run. Closes a stream that cannot be resumed. */
   move(): void {
     this.#link?.send({ kind: "leave", handle: this.#handle });
+    this.search = null;
     this.#continueElsewhere(this.#sent);
   }
 
@@ -288,7 +292,10 @@ export class Stream implements PipeEvents, LinkedStream {
       answered > Math.max(this.#sent, this.#answered)
     )
       return this.close("the node answered commands that it had not received");
-    if (answered > this.#answered) this.progressAtMs = this.#link?.heardAtMs ?? 0;
+    if (answered > this.#answered) {
+      this.progressAtMs = this.#link?.heardAtMs ?? 0;
+      this.search = null;
+    }
     const endsWait = frame.endsWait === true && answered > this.#answered;
     this.#answered = answered;
     this.#restart = restart;
@@ -305,7 +312,7 @@ export class Stream implements PipeEvents, LinkedStream {
     }
     this.#noteWaiting();
     this.#closeIfStopped();
-    if (this.#link !== null && !this.#owner.isCurrent(this.#link)) this.leaveIfIdle();
+    if (this.#link !== null && !this.#owner.keepsStreams(this.#link)) this.leaveIfIdle();
   }
 
   outputPart(bytes: Uint8Array): void {
@@ -331,8 +338,14 @@ export class Stream implements PipeEvents, LinkedStream {
   }
 
   closedByNode({ reason, error }: CloseFrame): void {
+    const link = this.#link;
     this.#detach();
-    if (reason === "dismissed") this.#continueElsewhere(this.#answered);
+    if (reason === "full" && link !== null) {
+      link.fullAtMs = link.heardAtMs;
+      this.search ??= { fullNodes: [], sinceMs: link.heardAtMs };
+      this.search.fullNodes.push(link.status?.node ?? 0);
+    } else this.search = null;
+    if (reason === "dismissed" || reason === "full") this.#continueElsewhere(this.#answered);
     else if (reason === "dropped") this.#continueElsewhere(this.#sent);
     else this.close(reason === "refused" ? error : null);
   }

@@ -57,6 +57,8 @@ export class FakeNode {
   readonly frames: AgentFrame[] = [];
   readonly opened: OpenFrame[] = [];
   dials = 0;
+  /** The number of further streams that it accepts. */
+  room = Infinity;
   /** What has arrived outside of links. */
   relayed = "";
   #list: NodeFrame | null = null;
@@ -202,9 +204,14 @@ export class FakeNode {
         } else if (frame.kind === "end")
           send({ kind: "close", handle: frame.handle, reason: "ended", error: "" });
         else if (frame.kind === "open") {
+          const reason = frame.mayOverflow === true ? "full" : "refused";
           this.opened.push(frame);
-          offsets.set(frame.handle, frame.restart);
-        } else if (frame.kind === "data") {
+          if (this.room === 0) send({ kind: "close", handle: frame.handle, reason, error: "full" });
+          else {
+            this.room -= 1;
+            offsets.set(frame.handle, frame.restart);
+          }
+        } else if (frame.kind === "data" && offsets.has(frame.handle)) {
           const { handle, bytes } = frame;
           const answered = (offsets.get(handle) ?? 0) + bytes.length;
           offsets.set(handle, answered);

@@ -59,6 +59,15 @@ const agentFrame: fc.Arbitrary<AgentFrame> = fc.oneof(
       ...{ answered: fc.constant(answered), resentThrough: fc.constant(resentThrough) },
     }),
   ),
+  fc.record({
+    ...{ kind: kind("open"), handle: number, id: textOf(16), port: kind(0), login: kind(null) },
+    ...{ state: bytes, cursor: bytes, restart: kind(0), answered: kind(0), resentThrough: number },
+    history: fc.record(
+      { tiedThrough: number, waitedMs: number, attempt: number, noBarrierThrough: number },
+      { noNullPrototype: true },
+    ),
+    mayOverflow: kind(true),
+  }),
 );
 
 const nodeFrame: fc.Arbitrary<NodeFrame> = fc.oneof(

@@ -2109,6 +2109,20 @@ export const MUTANTS: readonly Mutant[] = [
     flags: ["--agents=nearest", "--reads=quorum"],
   },
   {
+    title: "an agent does not look for a node that has room",
+    file: "agent/agent.ts",
+    find: "placement.link, placement.mayOverflow",
+    replace: "placement.link",
+    flags: ["--agents=full", "--reads=quorum"],
+  },
+  {
+    title: "a stream that a full node has turned away forgets its resent commands [S2]",
+    file: "agent/stream.ts",
+    find: "link.fullAtMs = link.heardAtMs;",
+    replace: "link.fullAtMs = link.heardAtMs; this.#resentThrough = this.#answered;",
+    flags: ["--agents=full", "--reads=quorum"],
+  },
+  {
     title: "a moved stream forgets its refused SELECT",
     file: "server/streams/stream-state.ts",
     find: "if (session.isSelectRefused) versions.push(SELECT_REFUSED);",

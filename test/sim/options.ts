@@ -68,8 +68,8 @@ export const USAGE = `npm run sim -- [flags]
   --real-clients     programs use paxlock/client against the RESP server; --trace=short shows their
                      requests
   --agents=THEME     applications use agents: single, rolling, overload, delays, outage, chaos, split, restore or
-                     turnover, nearest; any: the seed picks one; --trace=short shows their
-                     requests
+                     turnover, nearest, full; any: the seed picks one; --trace=short shows
+                     their requests
   --memory-limit     with --placement: a client fills the nodes up to their memory limit
   --busy             with --placement: the balancer moves slots by measured load
   --steady=N         instead of runs with faults: a cluster grows to N nodes under even load, and

@@ -46,6 +46,7 @@ export const AGENT_THEMES = [
   "restore",
   "turnover",
   "nearest",
+  "full",
 ] as const;
 
 export interface Swarm {

@@ -210,6 +210,13 @@ export class StreamProgress {
     return this.#answered >= this.#previous;
   }
 
+  /** True if this node has started none of the agent's input, or none behind the unanswered barrier at `offset`. */
+  holdsInputBehind(offset: number): boolean {
+    const state = this.#state;
+    if (state.kind === "restoring") return true;
+    return state.kind === "awaiting-delivery" && state.offset === offset && this.#answered < offset;
+  }
+
   isReplayed(offset: number): boolean {
     return offset <= this.#replayedThrough;
   }

@@ -83,6 +83,8 @@ export class Stream implements ConnectionStream {
   #base = 0;
   readonly #stamps: FrameStamps;
   #isResumableSent = true;
+  #answeredSent: number;
+  readonly #mayOverflow: boolean;
   readonly #deadline: ResendDeadline | null;
   #isDismissed = false;
   /** True if the blocked command gets no reply from this node. */
@@ -100,6 +102,8 @@ export class Stream implements ConnectionStream {
     this.#deadline = waitedMs === undefined ? null : new ResendDeadline(host, waitedMs);
     this.#waits = new StreamWaits(frame, host);
     this.#id = frame.id;
+    this.#answeredSent = answered;
+    this.#mayOverflow = frame.mayOverflow === true;
     this.#settings = new StreamSettings(frame.login, host, this.#waits);
     this.#progress = new StreamProgress(frame);
     this.#stamps = new FrameStamps(restart);
@@ -159,8 +163,23 @@ export class Stream implements ConnectionStream {
 
   /** Closes a stream that cannot be opened or restored. */
   refuse(error: ErrorReply): void {
+    if (this.#overflows(error, this.#progress.answered)) return;
     this.#closeWith(error);
     this.#connection?.destroy();
+  }
+
+  /**
+   * Sends the stream to another node if `error` says that this one has no room, and returns true then. A refused login
+   * changes nothing, so the next node continues as after a dismissal, if the agent has all earlier replies.
+   */
+  #overflows(error: ErrorReply, offset: number): boolean {
+    const progress = this.#progress;
+    if (!this.#mayOverflow || !error.text.startsWith(errors.TOO_MANY_CLIENTS.text)) return false;
+    const isDelivered = this.#answeredSent === progress.answered && this.#outbox.isEmpty;
+    if (!progress.holdsInputBehind(offset) || !isDelivered || !this.#isResumableSent) return false;
+    this.#close("full");
+    this.#connection?.destroy();
+    return true;
   }
 
   #closeWith({ text }: ErrorReply): void {
@@ -230,6 +249,8 @@ export class Stream implements ConnectionStream {
     } catch (thrown) {
       [facts, failure] = [plainFacts(offset), { thrown }];
     }
+    if (facts.redirect === "awaited" && this.#mayOverflow && connection.hasOutput)
+      return this.#flushFirst(args, connection);
     const decision = this.#progress.decide(facts, {
       isInTurn: connection.pendingReplies === 0,
       hasTransaction: session.transaction !== null,
@@ -254,6 +275,15 @@ export class Stream implements ConnectionStream {
     if (decision.refusesUnnamed && session.transaction !== null)
       session.transaction.repeatError = errors.NOT_RESENT;
     this.#host.run(args, connection);
+  }
+
+  /** Sends the earlier replies before a login runs, because the stream overflows only if the agent has them. */
+  #flushFirst(args: readonly string[], connection: Connection): void {
+    connection.holdBack(() => this.dispatch(args));
+    this.#host.scheduler.defer(() => {
+      connection.flush();
+      connection.release();
+    });
   }
 
   /** Delays a command, and all later ones. */
@@ -310,6 +340,7 @@ export class Stream implements ConnectionStream {
     const { facts, command, name, isReplayed } = answered as Decoded;
     if (connection === null) return;
     const hasFailed = isError(reply);
+    if (hasFailed && this.#overflows(reply, facts.offset)) return;
     if (isReplayed) {
       if (hasFailed) this.#replayFailed(reply, connection);
       else if (this.#progress.endsRestoring(facts.offset)) this.#finishRestoring(connection);
@@ -425,6 +456,7 @@ export class Stream implements ConnectionStream {
     };
     this.#outbox.send(this.#progress.isAtBarrier ? { ...frame, endsWait: true } : frame);
     this.#isResumableSent = isResumable;
+    this.#answeredSent = frame.answered;
   }
 
   #close(reason: CloseReason, error = ""): void {

@@ -129,6 +129,7 @@ export class AgentRun implements AppWorld {
       this.#hosts.every(({ node }) => node !== 0) ? null : "an agent has no node",
     );
     this.#createTenant();
+    this.#limitClients();
     this.#startApplications();
     if (this.swarm.moves) this.#cluster.operator.start();
     this.#pass(this.#random.between(300, 1_300));
@@ -143,6 +144,7 @@ export class AgentRun implements AppWorld {
       restore: () => this.#restore(),
       turnover: () => this.#replaceAll(),
       nearest: () => this.#failNearest(),
+      full: () => this.#failBesideFullNode(),
     };
     scenes[this.#theme]();
     this.#cluster.operator.stop();
@@ -242,6 +244,21 @@ export class AgentRun implements AppWorld {
     while (strayAgent(hosts) !== null && this.events.nowMs < endMs) this.#pass(STEP_MS);
     this.#pass(1_000);
     checkNearest(hosts, 2);
+  }
+
+  /** The limit lasts until the node restarts. It leaves room for the links, and for the tenant's first connections. */
+  #limitClients(): void {
+    const random = this.#random.split("maxclients");
+    if (this.#theme !== "full" && !(this.#theme === "chaos" && random.chance(1, 5))) return;
+    const { node } = random.pick(this.#hosts);
+    this.#note(`node ${node} has little room`);
+    this.#frontEnds.get(node)?.settings.set([["maxclients", String(random.between(3, 12))]]);
+  }
+
+  #failBesideFullNode(): void {
+    const forMs = this.#random.pick([400, 2_500]);
+    this.#inject(this.#random.pick(NODE_FAULTS), this.#pickVictim(), forMs);
+    this.#pass(forMs + 1_000);
   }
 
   #queuePops(): void {

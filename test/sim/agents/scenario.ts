@@ -18,6 +18,7 @@ import type { Swarm } from "../swarm.ts";
  * - `restore`: a new cluster is restored at the addresses of a lost one, of which nodes may survive. No connection may continue there.
  * - `turnover`: all nodes are replaced at new addresses. No resumable connection may notice, and a restarted agent works.
  * - `nearest`: each agent has one near node, which fails once. The agent must find it, and return without flapping.
+ * - `full`: one node has room for few connections, and any node fails once. No resumable connection may notice.
  */
 export type Theme = Exclude<NonNullable<Swarm["agents"]>, "any">;
 
@@ -55,6 +56,7 @@ export function drawTheme(random: Prng): Theme {
   if (random.split("restore").chance(1, 20)) return "restore";
   if (random.split("turnover").chance(1, 30)) return "turnover";
   if (random.split("nearest").chance(1, 40)) return "nearest";
+  if (random.split("full").chance(1, 20)) return "full";
   if (random.split("delays").chance(1, 8)) return "delays";
   if (random.split("outage").chance(1, 25)) return "outage";
   if (random.chance(1, 30)) return "split";
