@@ -128,6 +128,7 @@ function verdicts(rows: readonly Row[]): string[] {
     );
     if (etcd === undefined) return [];
     const name = `${topology}, ${loadName(load)}`;
+    if (etcd.remarks.length > 0) return [`${name}: no verdict, because etcd-tls was disturbed.`];
     const worse: string[] = [];
     for (const [host, ours] of hosts.entries()) {
       for (const [label, field] of [

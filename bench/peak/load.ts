@@ -1,9 +1,11 @@
 /** Thousands of connections that acquire locks, hold them for a fixed time, and go on after errors. */
 import { connect, type Socket } from "node:net";
+import { until } from "../../test/support/until.ts";
 import { LOCKS, type LockName } from "./locks.ts";
 
 /** Counts as the reply to each request that a closed connection leaves unanswered. */
 const CLOSED = "-closed";
+const DRAIN_LIMIT_MS = 180_000;
 
 export interface Demand {
   readonly lock: LockName;
@@ -28,6 +30,10 @@ class Connection {
 
   constructor(port: number) {
     this.#port = port;
+  }
+
+  get isIdle(): boolean {
+    return this.#waiting.length === 0;
   }
 
   send(command: string, done: (reply: string) => void): void {
@@ -94,6 +100,16 @@ export class PeakLoad {
     this.#nextMs = performance.now();
     if (demand.rate !== null) return;
     for (const connection of this.#connections) this.#refill(connection);
+  }
+
+  /** Stops acquiring, and waits until every request has its reply and every lock has been released. */
+  async drain(): Promise<void> {
+    this.#demand = null;
+    await until(
+      "all requests are answered",
+      () => this.#holds.length === 0 && this.#connections.every(({ isIdle }) => isIdle),
+      DRAIN_LIMIT_MS,
+    );
   }
 
   /** Returns the results since the last call. */

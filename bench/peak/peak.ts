@@ -47,12 +47,14 @@ async function measureSystem(name: string, servers: Servers, run: CapacityRun): 
   using load = new PeakLoad(ports, connections, holdMs);
   await load.open();
 
-  const settle = async (demand: Demand): Promise<void> => {
+  const settle = async (demand: Demand, settlings = 1): Promise<void> => {
     load.offer(demand);
-    await sleep(settleMs);
+    await sleep(settlings * settleMs);
   };
-  const measure = async (demand: Demand): Promise<PeakRow> => {
-    await settle(demand);
+  const measure = async (demand: Demand, settlings = 1): Promise<PeakRow> => {
+    // The backlog of one case must not count in the next.
+    await load.drain();
+    await settle(demand, settlings);
     const row = {
       system: name,
       ...demand,
@@ -66,12 +68,10 @@ async function measureSystem(name: string, servers: Servers, run: CapacityRun): 
   for (const rate of warmUpRates) await settle({ lock: "simple", rate });
   for (const rate of rates) rows.push(await measure({ lock: "simple", rate }));
   // At twice the capacity for the simple lock, the load generator itself would need most of a core.
-  await settle({ lock: "Lua", rate: null });
-  const capacity = await measure({ lock: "Lua", rate: null });
+  const capacity = await measure({ lock: "Lua", rate: null }, 2);
   if (capacity.served === 0) throw new Error(`${name}: no Lua lock was granted`);
-  const overload = { lock: "Lua", rate: 2 * Math.round(capacity.served) } as const;
-  await settle(overload);
-  return [...rows, capacity, await measure(overload)];
+  const overload = await measure({ lock: "Lua", rate: 2 * Math.round(capacity.served) }, 2);
+  return [...rows, capacity, overload];
 }
 
 async function loadScripts(port: number): Promise<void> {

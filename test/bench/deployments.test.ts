@@ -50,6 +50,9 @@ suite("bench/deployments", (test) => {
     assert.match(textWith(40), "33.0, p99 40.0; 34.0, p99 45.0; 35.0, p99 46.0");
     assert.match(textWith(40), "is no worse than etcd-tls at any host");
     assert.match(textWith(41), "WORSE than etcd-tls: p99 at the leader's host (41.0 and 40.0 ms).");
+    const overloaded = { ...etcd, remarks: ["overloaded in 2 of 3 rounds"] };
+    const rows = [{ ...etcd, system: "paxlock-deployed" }, overloaded];
+    assert.match(deploymentsText({ ...EMPTY, rows }, 0), "no verdict");
   });
 
   test("the report says why a proxy delayed the links", () => {
