@@ -11,7 +11,7 @@ import {
 } from "../connection/node-client.ts";
 import { repeat, timeSinceProgress } from "../connection/retry.ts";
 import { CommandFailed, EXIT, Unavailable } from "../output/complain.ts";
-import { PROBE_KEY, PROBE_SCRIPT, RECEIPT_PREFIX, receiptKey, receiptOf } from "./receipts.ts";
+import { PROBE_KEY, PROBE_SCRIPT, MARKER_PREFIX, markerKey, markerOf } from "./markers.ts";
 import { textOf } from "./redis.ts";
 import { isCounter, type SourceKey } from "./source-keys.ts";
 import { ImportStopped } from "./stopped.ts";
@@ -21,16 +21,16 @@ const STALL_LIMIT_MS = 40_000;
 const RETRY_DELAY_MS = 100;
 
 /**
- * Creates a key and its receipt atomically. Returns 1 if the key has been copied, and 0 if it exists already.
+ * Creates a key and its marker atomically. Returns 1 if the key has been copied, and 0 if it exists already.
  *
- * KEYS are the key and its receipt. ARGV are the receipt that the caller read earlier, the new receipt, the TTL or an
+ * KEYS are the key and its marker. ARGV are the marker that the caller read earlier, the new marker, the TTL or an
  * empty string, the command, the number of its arguments, those arguments, and pairs of a hash field and its TTL. A
- * receipt that has changed was written by an earlier attempt of this call or by a concurrent import, so the script is
+ * marker that has changed was written by an earlier attempt of this call or by a concurrent import, so the script is
  * idempotent.
  */
 const COPY_SCRIPT = `
-local key, receipt, ttl, command, last = KEYS[1], KEYS[2], ARGV[3], ARGV[4], 5 + ARGV[5]
-local current = redis.call('smembers', receipt)[1]
+local key, marker, ttl, command, last = KEYS[1], KEYS[2], ARGV[3], ARGV[4], 5 + ARGV[5]
+local current = redis.call('smembers', marker)[1]
 if current and current ~= ARGV[1] then return 1 end
 if redis.call('exists', key) == 1 then return 0 end
 local ok, result = pcall(function()
@@ -46,30 +46,30 @@ local ok, result = pcall(function()
     end
     if ttl ~= '' then redis.call('pexpire', key, ttl) end
   end
-  if current then redis.call('del', receipt) end
-  redis.call('sadd', receipt, ARGV[2])
-  if ttl ~= '' then redis.call('pexpire', receipt, ttl) end
+  if current then redis.call('del', marker) end
+  redis.call('sadd', marker, ARGV[2])
+  if ttl ~= '' then redis.call('pexpire', marker, ttl) end
   return 1
 end)
 if ok then return result end
-redis.call('del', key, receipt)
+redis.call('del', key, marker)
 return redis.error_reply(type(result) == 'table' and result.err or result)
 `;
 
 export type Command = readonly string[];
 
-/** Builds the command that copies a key. `receipt` is the key's current receipt, or an empty string. */
-export function copyCommand(key: string, source: SourceKey, receipt: string): Command {
+/** Builds the command that copies a key. `marker` is the key's current marker, or an empty string. */
+export function copyCommand(key: string, source: SourceKey, marker: string): Command {
   const { args, lease, fieldExpiries, readAtMs } = source;
   const command = isCounter(source) ? "incrby" : source.command;
-  const keys = ["2", key, receiptKey(key)];
+  const keys = ["2", key, markerKey(key)];
   const ttl = String(lease?.ttlMs ?? "");
   const fieldTtls = [...(fieldExpiries ?? [])].flatMap(([field, atMs]) => [
     field,
     String(Math.max(1, atMs - readAtMs)),
   ]);
   const value = [command, String(args.length), ...args, ...fieldTtls];
-  return ["EVAL", COPY_SCRIPT, ...keys, receipt, receiptOf(source), ttl, ...value];
+  return ["EVAL", COPY_SCRIPT, ...keys, marker, markerOf(source), ttl, ...value];
 }
 
 function isUnknownCommand(reply: ClientReply | undefined): boolean {
@@ -112,7 +112,7 @@ export class Destination {
     const name = formatEndpoint(this.#client.endpoint);
     const hint =
       errorCode(reply.text) === "NOPERM"
-        ? `; the user needs EVAL, and access to the imported keys and to ${RECEIPT_PREFIX}*`
+        ? `; the user needs EVAL, and access to the imported keys and to ${MARKER_PREFIX}*`
         : "";
     throw new ImportStopped(`Paxlock ${name} rejected a test write: ${reply.text}${hint}`);
   }

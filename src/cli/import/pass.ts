@@ -3,7 +3,7 @@ import { KEY_BYTES_MAX } from "../../base/limits.ts";
 import { isErrorReply, type ClientReply } from "../../resp/reply-parser.ts";
 import { copyCommand, type Destination } from "./destination.ts";
 import type { ImportOptions } from "./options.ts";
-import { covers, receiptKey } from "./receipts.ts";
+import { covers, markerKey } from "./markers.ts";
 import { itemsOf, textOf, type Redis } from "./redis.ts";
 import { Selection, type KeyName } from "./selection.ts";
 import { neverExpires, readKeys, scanKeys } from "./source-keys.ts";
@@ -75,25 +75,25 @@ async function runBatch(
     tally.failures.push({ db, key, reason });
     return [];
   };
-  // Read the receipts, which mark imported keys, before the keys. If a receipt has expired by now, so has its key in
+  // Read the markers of imported keys before the keys. If a marker has expired by now, so has its key in
   // Redis, which is then not copied again.
-  const receipts = await destination.run(keys.map((key) => ["SMEMBERS", receiptKey(key)]));
+  const markers = await destination.run(keys.map((key) => ["SMEMBERS", markerKey(key)]));
   const sources = await readKeys(redis, keys);
   const wanted = keys.flatMap((key, index) => {
-    const [source = null, members = null] = [sources[index], receipts[index]];
+    const [source = null, members = null] = [sources[index], markers[index]];
     if (source === null) return [];
     if (typeof source === "string") return fail(key, source);
     if (key.length > KEY_BYTES_MAX)
       return fail(key, "the key is longer than Paxlock's limit of 64 KB");
     if (isErrorReply(members)) return fail(key, `Paxlock: ${members.text}`);
-    const receipt = textOf(itemsOf(members)[0]);
-    if (!covers(receipt, source)) return [{ key, source, receipt }];
+    const marker = textOf(itemsOf(members)[0]);
+    if (!covers(marker, source)) return [{ key, source, marker }];
     tally.earlier += 1;
     return [];
   });
   const replies = await destination.run(
-    wanted.map(({ key, source, receipt }) =>
-      mode === "copy" ? copyCommand(key, source, receipt) : ["EXISTS", key],
+    wanted.map(({ key, source, marker }) =>
+      mode === "copy" ? copyCommand(key, source, marker) : ["EXISTS", key],
     ),
   );
   const success: ClientReply = mode === "copy" ? 1 : 0;

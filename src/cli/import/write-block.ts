@@ -9,7 +9,7 @@
  */
 import { formatEndpoint } from "../../base/address.ts";
 import { isErrorReply } from "../../resp/reply-parser.ts";
-import { PROBE_KEY, PROBE_SCRIPT } from "./receipts.ts";
+import { PROBE_KEY, PROBE_SCRIPT } from "./markers.ts";
 import { itemsOf, Redis, textOf, WITHOUT_IMPORT } from "./redis.ts";
 import { ImportStopped } from "./stopped.ts";
 
