@@ -10,6 +10,7 @@ import { HOST_ADDRESSES } from "./hosts.ts";
 
 /** For any other user, each write checks the permissions of all keys that share its lease. */
 const USER = "root";
+const CALL_LIMIT_MS = 30_000;
 
 const fileOf = (member: Member, name: string): string => join(dirname(member.directory), name);
 
@@ -55,8 +56,11 @@ export async function secureEtcd(): Promise<Servers & { loginFlags(member: Membe
     },
     async admitClients(all) {
       const etcd = new Etcd3({
-        hosts: all.map(({ clientPort }) => `https://localhost:${clientPort}`),
+        hosts: all.map(({ clientPort }) => `https://${LOOPBACK}:${clientPort}`),
+        // The address needs no DNS query, and TLS needs a name.
+        grpcOptions: { "grpc.ssl_target_name_override": "localhost" },
         credentials: { rootCertificate: Buffer.from(authority.certificate) },
+        defaultCallOptions: () => ({ deadline: Date.now() + CALL_LIMIT_MS }),
       });
       try {
         await etcd.role("root").create();

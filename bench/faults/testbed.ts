@@ -2,6 +2,7 @@
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { present } from "../../src/base/assert.ts";
 import type { AgentProcess } from "../../test/support/agent-process.ts";
@@ -15,6 +16,7 @@ import { LOOPBACK, type Member, type Servers, type System } from "./systems.ts";
 /** The traditional limit, which is below the default `maxclients`. */
 export const OPEN_FILES = 1_024;
 
+const STATE_LIMIT_MS = 5_000;
 const until = untilWith({ everyMs: 250 });
 
 /** The means of injecting faults. The proxy and the filter cost time even while they inject none. */
@@ -114,10 +116,15 @@ export class Testbed<S extends Servers = System> {
   async leader(): Promise<Member> {
     const logs = (): string => this.members.map((one) => this.server(one).describe()).join("\n");
     return until(logs, async () => {
-      const states = await Promise.all(this.members.map((one) => this.system.state(one)));
+      const states = await Promise.all(this.members.map((one) => this.#stateOf(one)));
       if (new Set(states.map((state) => state?.leader)).size > 1) return null;
       return this.members.find((_, index) => states[index]?.leads) ?? null;
     });
+  }
+
+  /** A request that is aborted on a busy machine may never settle, which would hang the whole run. */
+  async #stateOf(member: Member): ReturnType<Servers["state"]> {
+    return Promise.race([this.system.state(member), sleep(STATE_LIMIT_MS, null, { ref: false })]);
   }
 
   setFsync(member: Member, delayMs: number | "fails"): void {
