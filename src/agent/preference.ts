@@ -1,11 +1,19 @@
 /** Orders an agent's addresses: by their source, then by clear differences in distance, and then at random. */
+import type { Millis } from "../base/ids.ts";
 import { marginOf } from "./distance.ts";
-import type { Target } from "./target.ts";
+
+/** The fields of a `Target` that decide its place. */
+interface Ranked {
+  readonly tier: number;
+  ring: number;
+  readonly rank: number;
+  readonly distanceMs: Millis | null;
+}
 
 /** One link is in use. The others are ready, because a TLS handshake during a failover would cost the nodes too much. */
 export const LINKS_WANTED = 3;
 
-export function inOrderOfPreference<Each extends Target>(targets: readonly Each[]): Each[] {
+export function inOrderOfPreference<Each extends Ranked>(targets: readonly Each[]): Each[] {
   assignRings(targets);
   const sorted = [...targets].sort(
     (one, other) => one.tier - other.tier || one.ring - other.ring || one.rank - other.rank,
@@ -18,7 +26,7 @@ export function inOrderOfPreference<Each extends Target>(targets: readonly Each[
 }
 
 /** Each ring has the nearest remaining target, and those that are not clearly farther. */
-function assignRings(targets: readonly Target[]): void {
+function assignRings(targets: readonly Ranked[]): void {
   let rest = targets
     .flatMap((target) => (target.distanceMs === null ? [] : { target, ms: target.distanceMs }))
     .sort((one, other) => one.ms - other.ms);

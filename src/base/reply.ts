@@ -45,6 +45,8 @@ export interface ErrorReply {
 export type ErrorCause =
   /** The operation had no effect, and a retry may succeed. */
   | { readonly type: "transient" }
+  /** This node has no room for another connection, or for another one of its tenant. */
+  | { readonly type: "no-room" }
   /** The operation may have taken effect, or may still do so. `isBug` makes the node close the client's connection. */
   | { readonly type: "unknown-outcome"; readonly isBug?: true }
   /** The operation had no effect, because the group does not own a slot that it needs. */

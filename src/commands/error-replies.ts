@@ -236,6 +236,7 @@ export function notForTenants(command: string): ErrorReply {
 export function tenantHasClients(name: string): ErrorReply {
   return errorReply(
     `ERR max number of clients reached for tenant ${name} on this node; close some connections, use another node, or raise maxclients`,
+    { type: "no-room" },
   );
 }
 

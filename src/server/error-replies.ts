@@ -4,7 +4,9 @@ import { errorReply } from "../base/reply.ts";
 
 export { NO_SCRIPT, REPLY_TOO_LONG } from "../commands/error-replies.ts";
 
-export const TOO_MANY_CLIENTS = errorReply("ERR max number of clients reached");
+export const TOO_MANY_CLIENTS = errorReply("ERR max number of clients reached", {
+  type: "no-room",
+});
 
 /** Uses the same text as Redis, so that users who search for it find the same advice. */
 export const PROTECTED_MODE = errorReply(

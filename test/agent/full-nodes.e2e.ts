@@ -70,7 +70,10 @@ suite(
         const clients: Redis[] = [];
         const problems: string[] = [];
         const add = async (): Promise<boolean> => {
-          const client = new (clients.length % 2 === 0 ? Redis : Redis5)(options) as Redis;
+          const client =
+            clients.length % 2 === 0
+              ? new Redis(options)
+              : (new Redis5(options) as unknown as Redis);
           clients.push(client.on("error", ({ message }) => problems.push(message)));
           return client.ping().then(Boolean, () => false);
         };

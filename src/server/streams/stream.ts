@@ -174,7 +174,7 @@ export class Stream implements ConnectionStream {
    */
   #overflows(error: ErrorReply, offset: number): boolean {
     const progress = this.#progress;
-    if (!this.#mayOverflow || !error.text.startsWith(errors.TOO_MANY_CLIENTS.text)) return false;
+    if (!this.#mayOverflow || error.cause?.type !== "no-room") return false;
     const isDelivered = this.#answeredSent === progress.answered && this.#outbox.isEmpty;
     if (!progress.holdsInputBehind(offset) || !isDelivered || !this.#isResumableSent) return false;
     this.#close("full");
