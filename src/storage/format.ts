@@ -103,6 +103,7 @@ const PEER_ROWS = 2 ** 16;
 const CHECKPOINT_ROWS = 2 ** 17;
 const DROP_ROWS = 2 ** 18;
 const PEER_LOG_END_ROWS = 2 ** 19;
+const PEER_IP_ROWS = 2 ** 20;
 
 /** Returns the ID of the row that stores a peer's last start. */
 export function peerRow(node: NodeId): number {
@@ -111,6 +112,10 @@ export function peerRow(node: NodeId): number {
 
 export function peerLogEndRow(node: NodeId): number {
   return PEER_LOG_END_ROWS + node;
+}
+
+export function peerIpRow(node: NodeId): number {
+  return PEER_IP_ROWS + node;
 }
 
 /** True for a {@link peerRow}. */
@@ -225,6 +230,19 @@ export interface PeerStart {
   readonly session: string;
   /** A log position that the peer is known to have reached, see `Storage.logEnd`. It is stored in a separate row. */
   readonly logEnd?: number;
+  /** The peer's IP address on its last link. It has a separate row too, which releases before 0.14.0 ignore. */
+  readonly ip?: string;
+}
+
+export function encodeIp(ip: string): Uint8Array {
+  return checked(ip);
+}
+
+/** Returns null if the bytes are damaged. */
+export function decodeIp(bytes: Uint8Array): string | null {
+  const reader = new ByteReader(bytes);
+  const ip = reader.text();
+  return isChecked(reader, bytes) ? ip : null;
 }
 
 export function encodePeer(peer: Peer): Uint8Array {

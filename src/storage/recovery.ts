@@ -12,11 +12,13 @@ import {
   decodeCounter,
   decodeCheckpoint,
   decodeDropMark,
+  decodeIp,
   decodeLogHead,
   decodePeer,
   dropRow,
   isPeerRow,
   LOG_ROW,
+  peerIpRow,
   peerLogEndRow,
   rowsTable,
   type CheckpointHead,
@@ -195,7 +197,9 @@ function readFolderValues({
     const { node, ...start } = read(row, "a peer record", decodePeer);
     const endRow = peerLogEndRow(node);
     const end = values.has(endRow) && { logEnd: read(endRow, "a peer record", decodeCounter) };
-    peers.set(node, { ...start, ...end });
+    const ipRow = peerIpRow(node);
+    const ip = values.has(ipRow) && { ip: read(ipRow, "a peer record", decodeIp) };
+    peers.set(node, { ...start, ...end, ...ip });
   }
   const boot = read(BOOT_ROW, "the boot counter", decodeCounter);
   return { boot, logHead: read(LOG_ROW, "the record of the log's extent", decodeLogHead), peers };

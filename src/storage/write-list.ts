@@ -18,12 +18,14 @@ import {
   dropRow,
   encodeCounter,
   encodeDropMark,
+  encodeIp,
   encodeFolderMeta,
   encodeLogHead,
   encodePeer,
   FOLDER_TABLE,
   LOG_ROW,
   META_ROW,
+  peerIpRow,
   peerLogEndRow,
   peerRow,
   rowsTable,
@@ -71,10 +73,11 @@ export function listLogHead(writer: ByteWriter, head: LogHead): void {
 
 /** Appends a peer's last known start and log end. */
 export function listPeer(writer: ByteWriter, peer: Peer): void {
-  const { node, logEnd } = peer;
+  const { node, logEnd, ip } = peer;
   listTable(writer, FOLDER_TABLE, [
     { row: peerRow(node), bytes: encodePeer(peer) },
     ...(logEnd === undefined ? [] : [{ row: peerLogEndRow(node), bytes: encodeCounter(logEnd) }]),
+    ...(ip === undefined ? [] : [{ row: peerIpRow(node), bytes: encodeIp(ip) }]),
   ]);
 }
 

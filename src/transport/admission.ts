@@ -18,7 +18,10 @@ import type { PeerAnswer, Sender } from "./verdict.ts";
 import { isCredible, verdictOf } from "./verdict.ts";
 
 /** Identifies one boot of a node on one data directory, and includes the end position of its log. */
-export type FolderStart = Pick<Identity, "incarnation" | "boot" | "session" | "logEnd">;
+export interface FolderStart extends Pick<Identity, "incarnation" | "boot" | "session" | "logEnd"> {
+  /** The node's IP address on its last link. Only stored for a node that has a host name. */
+  readonly ip?: string;
+}
 
 /** Stores durably the boot in which each other node was last seen. */
 export interface Acquaintances {

@@ -42,6 +42,8 @@ export interface AnswerOptions {
   readonly self: Identity;
   readonly handshakeMs: Millis;
   readonly check: Check;
+  /** Asked before the reply to a knock. Returns true if the connection should become the link instead. */
+  readonly takesKnock: (other: Identity) => boolean;
   /** Null if TLS is disabled. */
   readonly tls: TlsGate | null;
 }
@@ -180,7 +182,11 @@ export class Answer {
     check(other, { expected, called: self.node }, (refusal) => {
       if (this.#over) return;
       if (refusal !== null) this.#refuse(other.node, refusal);
-      else this.#reply(dials(other, self) && other.isEmpty !== true ? "link" : "knock", other);
+      else if (other.isEmpty === true) this.#reply("knock", other);
+      else {
+        const isLink = dials(other, self) || this.#options.takesKnock(other);
+        this.#reply(isLink ? "link" : "knock", other);
+      }
     });
   }
 

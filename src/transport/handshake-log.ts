@@ -10,6 +10,7 @@ const SOURCE_TEXTS: Readonly<Record<RouteSource, string>> = {
   recorded: "from the member list",
   announced: "announced by that node",
   configured: "from --peers",
+  remembered: "from its last link",
 };
 
 /** True if the refusal says only that the dialled address leads to another node. */

@@ -9,8 +9,10 @@
  *
  * Both nodes of a pair dial, but only one node's connections become links ({@link dials}), so simultaneous
  * attempts produce exactly one link. The other node's connection is a *knock*: the receiver verifies it,
- * closes it and immediately dials back. While either node has an empty data directory (`bootstrap-check.ts`),
- * every connection is a knock and no node dials back.
+ * closes it and immediately dials back. If that does not work, as with an outdated DNS record, the receiver answers
+ * a later knock with `link`, and makes no connection of its own meanwhile. Dialers of every release accept that.
+ * While either node has an empty data directory (`bootstrap-check.ts`), every connection is a knock and no node
+ * dials back.
  *
  * | field | encoding |
  * |---|---|
@@ -315,7 +317,7 @@ export interface Acquaintance {
   readonly revertedTo?: number | undefined;
 }
 
-/** True if the connections that `one` opens to `other` become links. This is true for only one node of a pair. */
+/** True if `one` decides which connection with `other` becomes the link. This is true for only one node of a pair. */
 export function dials(one: Identity, other: Identity): boolean {
   // A joining node dials, because the cluster may not know its address yet.
   const joins = one.initialMembers === "";

@@ -85,6 +85,11 @@ export class Link {
     return this.#open;
   }
 
+  /** The peer's IP address. Undefined if the socket has closed. */
+  get ip(): string | undefined {
+    return this.#socket.remoteAddress?.replace(/^::ffff:(?=\d+\.)/, "");
+  }
+
   /** Bytes that wait to be sent. */
   get queuedBytes(): number {
     return this.#socket.writableLength;

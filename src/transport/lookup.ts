@@ -6,6 +6,7 @@
  */
 import type { LookupAddress, LookupOptions } from "node:dns";
 import { lookup } from "node:dns";
+import { isIP } from "node:net";
 
 export type LookupCallback = (
   error: NodeJS.ErrnoException | null,
@@ -31,5 +32,14 @@ export function sharedLookup(ask: Lookup = lookup): Lookup {
       waiting.delete(key);
       for (const waiter of own) waiter(error, address, family);
     });
+  };
+}
+
+/** Returns a lookup function that resolves every name to `ip`. TLS still verifies the name. */
+export function fixedLookup(ip: string): Lookup {
+  const family = isIP(ip);
+  return (_name, { all }, callback) => {
+    if (all === true) process.nextTick(callback, null, [{ address: ip, family }]);
+    else process.nextTick(callback, null, ip, family);
   };
 }

@@ -7,7 +7,7 @@
  *
  * Each pair of nodes shares one connection, so both nodes observe the same disconnections. Messages may be
  * lost when `disconnected` is reported, but messages from an old link never arrive after the next
- * `connected`. A new link always replaces the old one, because only one node of a pair creates links
+ * `connected`. A new link always replaces the old one, because only one node of a pair decides on links
  * (`handshake.ts`) and that node has already abandoned the old link.
  *
  * A peer is dialled at every address that is known for it (`route.ts`), so nodes find each other after a move even
@@ -41,7 +41,8 @@ import type { Identity, Refusal } from "./handshake.ts";
 import { isWrongAddress, logAnswer, logDial } from "./handshake-log.ts";
 import { Link } from "./link.ts";
 import type { PeerListener } from "./listener.ts";
-import { sharedLookup } from "./lookup.ts";
+import type { Lookup } from "./lookup.ts";
+import { fixedLookup, sharedLookup } from "./lookup.ts";
 import type { PeerHost } from "./peer.ts";
 import { Peer } from "./peer.ts";
 import { PeerList } from "./peer-list.ts";
@@ -51,7 +52,7 @@ import { ProblemLog } from "./problem-log.ts";
 import type { Rejection } from "./rejections.ts";
 import { isFromStranger, rejectionOf, Rejections } from "./rejections.ts";
 import type { Route, RouteHost } from "./route.ts";
-import { isDialable } from "./route.ts";
+import { isDialable, needsDns } from "./route.ts";
 import type { TransportTiming } from "./timing.ts";
 import { DEFAULT_TIMING } from "./timing.ts";
 import type { TlsIdentity } from "./tls.ts";
@@ -73,6 +74,8 @@ export interface PeerTransportOptions {
   readonly queueBytesMax: number;
   readonly log: TransportLog;
   readonly timing?: Partial<TransportTiming>;
+  /** @default the system's resolver */
+  readonly lookup?: Lookup;
   /** Receives the result of each handshake that did not end in a link. */
   readonly onAnswer?: (peer: NodeId, answer: PeerAnswer) => void;
 }
@@ -109,7 +112,7 @@ export class PeerTransport implements Transport {
   readonly #probes = new Set<Dial>();
   readonly #rejections: Rejections;
   readonly #admission: Admission;
-  readonly #lookup = sharedLookup();
+  readonly #lookup: Lookup;
   /** This node's own address in the member list. */
   #recordedAddress = "";
   #handler: TransportHandler | null = null;
@@ -120,6 +123,7 @@ export class PeerTransport implements Transport {
 
   constructor(options: PeerTransportOptions) {
     this.#options = options;
+    this.#lookup = sharedLookup(options.lookup);
     this.#self = { ...options.identity, session: randomBytes(8).toString("hex") };
     this.#list = new PeerList(this.#self.node);
     this.#timing = { ...DEFAULT_TIMING, ...options.timing };
@@ -221,6 +225,10 @@ export class PeerTransport implements Transport {
   announcedAddressOf(node: NodeId): string | null {
     const peer = this.#peers.get(node);
     return peer === undefined || peer.link === null ? null : peer.announcedAddress();
+  }
+
+  ipOf(node: NodeId): string | null {
+    return this.#peers.get(node)?.link?.ip ?? null;
   }
 
   probe(node: NodeId, address: string, done: (result: ProbeResult) => void): void {
@@ -369,6 +377,7 @@ export class PeerTransport implements Transport {
 
   #add(id: NodeId, address: string | null): Peer {
     const peer = new Peer(id, address, this.#peerHost);
+    peer.ip = this.#options.acquaintances.get(id)?.ip;
     this.#peers.set(id, peer);
     this.#dialSoon(peer);
     return peer;
@@ -393,8 +402,9 @@ export class PeerTransport implements Transport {
     const { link } = peer;
     // The node has become a member, so its data directory must now be recorded.
     if (joined && link !== null) this.#admission.remember(link.other, () => undefined);
+    if (link !== null) this.#rememberIp(peer, link);
     const dialled = link?.dialled ?? null;
-    if (link !== null && dialled !== null && !peer.routes.some((to) => to.address === dialled)) {
+    if (link !== null && dialled !== null && !peer.allRoutes.some((to) => to.address === dialled)) {
       this.#closeLink(peer, link);
     }
     this.#dialSoon(peer);
@@ -461,6 +471,8 @@ export class PeerTransport implements Transport {
       },
     });
     peer.link = link;
+    peer.knock = null;
+    this.#rememberIp(peer, link);
     this.#removedBy.delete(peer.id);
     this.#featureLevels.set(peer.id, other);
     this.#rejections.clear(peer.id);
@@ -475,6 +487,16 @@ export class PeerTransport implements Transport {
     );
     this.#handler?.connected(peer.id);
     if (rest.length > 0) link.receive(rest);
+  }
+
+  /** In a rolling restart, DNS may still have the peer's earlier IP address when this node starts again. */
+  #rememberIp(peer: Peer, { ip }: Link): void {
+    if (ip === undefined || !needsDns(peer.address ?? "")) return;
+    const { acquaintances } = this.#options;
+    const known = acquaintances.get(peer.id);
+    peer.ip = ip;
+    if (known !== undefined && known.ip !== ip)
+      acquaintances.remember(peer.id, { ...known, ip }, () => undefined);
   }
 
   #lost(peer: Peer, link: Link, reason: string): void {
@@ -515,30 +537,35 @@ export class PeerTransport implements Transport {
 
   #routesToDial(peer: Peer): readonly Route[] {
     peer.updateRoutes();
-    return this.#handler === null || this.#admission.isPaused || peer.link !== null
-      ? []
-      : peer.routes;
+    const isIdle = this.#handler === null || this.#admission.isPaused || peer.offers > 0;
+    return isIdle || peer.link !== null ? [] : peer.allRoutes;
   }
 
   #routeHost(peer: Peer): RouteHost {
     const { handshakeMs } = this.#timing;
     return {
       timing: this.#timing,
-      dial: (address, done) => {
+      dial: ({ address, source }, done) => {
         const check: Check = (other, call, checked) =>
           this.#admission.check(other, call, (refusal) => {
             checked(address === peer.address ? refusal : harmless(refusal, this.#self.node));
           });
-        const self = this.#identity();
-        return this.#dial({ self, expected: peer.id, address, handshakeMs, check }, done);
+        const options = { self: this.#identity(), expected: peer.id, address, handshakeMs, check };
+        if (source !== "remembered") return this.#dial(options, done);
+        const lookup = fixedLookup(peer.ip ?? "");
+        return this.#dial({ ...options, address: peer.address ?? address }, done, lookup);
       },
       ended: (route, outcome) => this.#called(peer, route, outcome),
     };
   }
 
-  #dial(options: Omit<DialOptions, "tls" | "lookup">, done: (outcome: DialOutcome) => void): Dial {
+  #dial(
+    options: Omit<DialOptions, "tls" | "lookup">,
+    done: (outcome: DialOutcome) => void,
+    lookup = this.#lookup,
+  ): Dial {
     const tls = this.#gate?.material() ?? null;
-    return new Dial({ ...options, tls, lookup: this.#lookup }, done);
+    return new Dial({ ...options, tls, lookup }, done);
   }
 
   #called(peer: Peer, route: Route, outcome: DialOutcome): void {
@@ -546,6 +573,8 @@ export class PeerTransport implements Transport {
       this.#linked(peer, outcome, route.address);
       return;
     }
+    // Any other process may have this IP address by now.
+    if (route.source === "remembered") return route.dialSoon();
     const isMemberAddress = this.#isMemberAddress(peer.id, route);
     logDial(this.#problems, { peer, route, outcome, isMemberAddress }, this.#timing.quietMs);
     if (peer.address === null) {
@@ -655,17 +684,21 @@ export class PeerTransport implements Transport {
       return;
     }
     const place = placeOf(socket);
+    let offered: Peer | null = null;
     const answer = new Answer(
       socket,
       {
         self: this.#identity(),
         handshakeMs: this.#timing.handshakeMs,
         check: this.#admission.check,
+        takesKnock: (other) => (offered = this.#offerLink(other)) !== null,
         tls: this.#gate,
       },
       (outcome) => {
         if (outcome.kind === "linked") this.#answers.delete(answer);
+        if (offered !== null) offered.offers -= 1;
         this.#answered(place, outcome);
+        if (offered !== null && this.#peers.get(offered.id) === offered) this.#dialSoon(offered);
       },
     );
     this.#answers.add(answer);
@@ -712,6 +745,21 @@ export class PeerTransport implements Transport {
     return this.#peers.get(id) ?? this.#add(id, null);
   }
 
+  /**
+   * Returns the peer if its connection should become the link, because dialling back has not worked. This node's own
+   * attempts end before they are confirmed, so both nodes take the same connection.
+   */
+  #offerLink({ node, session }: Identity): Peer | null {
+    const peer = this.#peers.get(node);
+    if (peer?.link !== null || peer.knock?.session !== session) return null;
+    // A fault such as a wrong certificate must stay visible.
+    if (this.#rejections.of(node) !== null) return null;
+    if (performance.now() - peer.knock.atMs < this.#timing.dialBackMs) return null;
+    peer.offers += 1;
+    for (const route of peer.allRoutes) route.suspend();
+    return peer;
+  }
+
   /** Handles a knock: a request to dial back, from a node that cannot create the link itself. */
   #knocked(other: Identity): void {
     // While either node's data directory is empty, dialling back would only produce another dial-back request.
@@ -734,6 +782,8 @@ export class PeerTransport implements Transport {
       this.#handler?.disconnected(peer.id);
       if (this.#peers.get(peer.id) !== peer) return;
     }
+    if (peer.knock?.session !== other.session)
+      peer.knock = { session: other.session, atMs: performance.now() };
     this.#dialNow(peer);
   }
 

@@ -1,9 +1,10 @@
 /** The state of one peer: its link and its candidate addresses. */
 import { performance } from "node:perf_hooks";
-import type { NodeId } from "../base/ids.ts";
+import { formatEndpoint, parseEndpoint } from "../base/address.ts";
+import type { Millis, NodeId } from "../base/ids.ts";
 import type { Link } from "./link.ts";
 import type { RouteHost, RouteSource } from "./route.ts";
-import { isDialable, Route } from "./route.ts";
+import { isDialable, needsDns, Route } from "./route.ts";
 
 export interface PeerHost {
   /** This node's own address in the member list. */
@@ -22,6 +23,14 @@ export class Peer {
   announced: string | undefined = undefined;
   /** The route to `address` comes first. All routes are idle while there is a link. */
   routes: Route[] = [];
+  /** The peer's IP address on the last link, which may have been before this node's restart. */
+  ip: string | undefined = undefined;
+  /** Leads to that IP address, in case DNS has an older one. Its failures mean nothing, so it is not among `routes`. */
+  #remembered: Route | null = null;
+  /** The first knock of the peer's process since the last link. */
+  knock: { readonly session: string; readonly atMs: Millis } | null = null;
+  /** The knocks that were answered with `link`, and are still in their handshake. The routes are idle meanwhile. */
+  offers = 0;
   /** The time since which there has been no link. */
   downSinceMs = performance.now();
   /** Why there is no link, until a route has a problem of its own. */
@@ -60,10 +69,26 @@ export class Peer {
       route.source = source;
       return route;
     });
+    const address = this.#rememberedAddress();
+    if (address === (this.#remembered?.address ?? null)) return;
+    this.#remembered?.stop();
+    this.#remembered =
+      address === null ? null : new Route(address, "remembered", this.#host.routeHost(this));
+  }
+
+  get allRoutes(): readonly Route[] {
+    return this.#remembered === null ? this.routes : [...this.routes, this.#remembered];
+  }
+
+  #rememberedAddress(): string | null {
+    const { address, ip } = this;
+    if (address === null || ip === undefined || !needsDns(address)) return null;
+    const parsed = parseEndpoint(address);
+    return parsed.ok ? formatEndpoint({ host: ip, port: parsed.endpoint.port }) : null;
   }
 
   stopDialing(): void {
-    for (const route of this.routes) route.stop();
+    for (const route of this.allRoutes) route.stop();
   }
 
   /** Describes why there is no link. */

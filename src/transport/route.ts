@@ -1,9 +1,10 @@
 /**
  * One address at which a peer may be found, with its own retry schedule.
  *
- * A peer has up to three routes, which are dialled independently until one of them yields a link. The handshake
+ * A peer has up to four routes, which are dialled independently until one of them yields a link. The handshake
  * identifies a node, so an outdated address only costs failed attempts.
  */
+import { isIP } from "node:net";
 import { isLoopback, parseEndpoint } from "../base/address.ts";
 import { backOff } from "../base/backoff.ts";
 import type { Dial, DialOutcome } from "./dialing.ts";
@@ -11,13 +12,13 @@ import type { TransportTiming } from "./timing.ts";
 
 /**
  * Where an address comes from: the cluster's member list, the peer's last handshake, or this node's `--peers`. If
- * several sources agree, the first one counts.
+ * several sources agree, the first one counts. A `remembered` address is the IP address of the last link.
  */
-export type RouteSource = "recorded" | "announced" | "configured";
+export type RouteSource = "recorded" | "announced" | "configured" | "remembered";
 
 export interface RouteHost {
   readonly timing: TransportTiming;
-  dial(address: string, done: (outcome: DialOutcome) => void): Dial;
+  dial(route: Route, done: (outcome: DialOutcome) => void): Dial;
   /** The route stays idle until the host calls {@link Route.dialSoon} or {@link Route.dialNow}. */
   ended(route: Route, outcome: DialOutcome): void;
 }
@@ -57,11 +58,16 @@ export class Route {
     if (this.#dial === null) this.#start();
   }
 
-  /** Abandons the current attempt, and resets the wait. */
-  stop(): void {
+  /** Abandons the current attempt, and makes no further one. */
+  suspend(): void {
     this.#dial?.abort();
     this.#dial = null;
     this.#cancelRetry();
+  }
+
+  /** Like {@link suspend}, and resets the wait. */
+  stop(): void {
+    this.suspend();
     this.#attempts = 0;
     this.problem = "";
   }
@@ -69,7 +75,7 @@ export class Route {
   #start(): void {
     this.#cancelRetry();
     this.#attempts += 1;
-    this.#dial = this.#host.dial(this.address, (outcome) => {
+    this.#dial = this.#host.dial(this, (outcome) => {
       this.#dial = null;
       this.#host.ended(this, outcome);
     });
@@ -89,6 +95,12 @@ export function isDialable(announced: string, recorded: string): boolean {
   const host = hostOf(announced);
   if (host === null || host === "0.0.0.0" || host === "::") return false;
   return !isLocal(host) || isLocal(hostOf(recorded) ?? "");
+}
+
+/** True if the address has a host name whose IP address can change. */
+export function needsDns(address: string): boolean {
+  const host = hostOf(address);
+  return host !== null && isIP(host) === 0 && !isLocal(host);
 }
 
 function hostOf(address: string): string | null {

@@ -22,6 +22,8 @@ export interface TransportTiming {
   readonly retryMs: Millis;
   /** The maximum retry delay. A restarted node asks its peers to dial back, so it need not wait this long. */
   readonly retryMsMax: Millis;
+  /** How long a node tries to dial back before it makes the caller's own connection the link. */
+  readonly dialBackMs: Millis;
   /** How long a node may be unreachable before a warning is logged. Nodes do not all start at the same time. */
   readonly quietMs: Millis;
   /** The minimum interval between identical log messages about one node. */
@@ -39,6 +41,7 @@ export const DEFAULT_TIMING: TransportTiming = {
   firstRetryMs: 20,
   retryMs: 100,
   retryMsMax: 1_000,
+  dialBackMs: 300,
   quietMs: 2_000,
   repeatLogMs: 60_000,
   closeMs: 500,

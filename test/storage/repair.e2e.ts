@@ -25,7 +25,7 @@ import {
 } from "./support.ts";
 
 const FAST = { verifyPauseMs: 1 };
-const PEER = { incarnation: "peer-directory", boot: 7, session: "session", logEnd: 9 };
+const PEER = { incarnation: "peer-directory", boot: 7, session: "session", logEnd: 9, ip: "::2" };
 const ROWS = [stringRow(2), stringRow(3)];
 /** They fill two segments and part of a third. */
 const RECORDS = Array.from({ length: 14 }, (_, at) => accepted(at % 2, 10 + at, 10_000));

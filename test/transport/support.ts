@@ -5,6 +5,7 @@ import { formatPeers } from "../../src/base/address.ts";
 import type { Identity } from "../../src/transport/handshake.ts";
 import type { PeerListener } from "../../src/transport/listener.ts";
 import { listenForPeers } from "../../src/transport/listener.ts";
+import type { Lookup } from "../../src/transport/lookup.ts";
 import type { FolderStart } from "../../src/transport/admission.ts";
 import { PeerTransport } from "../../src/transport/peer-transport.ts";
 import type { TransportTiming } from "../../src/transport/timing.ts";
@@ -25,6 +26,7 @@ export const FAST: TransportTiming = {
   firstRetryMs: 5,
   retryMs: 20,
   retryMsMax: 80,
+  dialBackMs: 60_000,
   quietMs: 0,
   repeatLogMs: 60_000,
   closeMs: 200,
@@ -44,6 +46,7 @@ export interface NodeOptions {
   /** If true, the node announces its address and site, as a real node does. */
   readonly announces?: boolean;
   readonly isServing?: boolean;
+  readonly lookup?: Lookup;
 }
 
 export class TestNode {
@@ -98,6 +101,7 @@ export class TestNode {
         info: (line) => void this.lines.push(line),
         warn: (line) => void this.lines.push(line),
       },
+      ...(options.lookup && { lookup: options.lookup }),
       timing: { ...FAST, ...options.timing },
       onAnswer: (peer, answer) => {
         this.answers.push(`${peer} ${answer.kind === "refused" ? answer.code : answer.kind}`);
