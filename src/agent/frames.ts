@@ -257,6 +257,8 @@ export interface NodesFrame {
   readonly addresses: readonly string[];
   /** The clusters from which splits have separated this one. */
   readonly splitClusters: readonly string[];
+  /** For each address, the IP address at which the sender has a link to that node, or an empty string. Since revision 4. */
+  readonly ips?: readonly string[];
 }
 
 /** Sent when an unready node has no leader for any hash slot, and when that ends. Since revision 4. */
@@ -368,6 +370,7 @@ export function writeFrame(writer: ByteWriter, frame: AgentFrame | NodeFrame): v
       writer.text(frame.cluster);
       writeTexts(writer, frame.addresses);
       writeTexts(writer, frame.splitClusters);
+      if (frame.ips !== undefined) writeTexts(writer, frame.ips);
       break;
     case "cluster":
       writeCluster(writer, frame.cluster);
@@ -665,6 +668,7 @@ function readNodes(reader: ByteReader): NodesFrame | null {
     cluster: reader.text(),
     addresses: readTexts(reader),
     splitClusters: readTexts(reader),
+    ...(reader.remaining > 0 && { ips: readTexts(reader) }),
   };
   return frame.addresses.every((address) => parseEndpoint(address).ok) ? frame : null;
 }

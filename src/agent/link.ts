@@ -97,19 +97,23 @@ export class Link<Stream extends LinkedStream> {
   readonly #writer = new ByteWriter();
   readonly #splitter = new FrameSplitter(NODE_FRAME_BYTES_MAX);
 
-  constructor(address: string, ports: AgentPorts, owner: LinkOwner) {
+  constructor(address: string, ports: AgentPorts, owner: LinkOwner, ip?: string) {
     this.address = address;
     this.#ports = ports;
     this.#owner = owner;
     this.heardAtMs = ports.clock.monotonicMs();
     this.#pace = new ProbePace(this.heardAtMs);
     this.distance = new Distance(this.heardAtMs);
-    this.#pipe = ports.dial(address, {
-      data: (bytes) => this.#received(bytes),
-      drained: () => undefined,
-      ended: () => this.fail("the node closed the connection"),
-      failed: (problem) => this.fail(problem),
-    });
+    this.#pipe = ports.dial(
+      address,
+      {
+        data: (bytes) => this.#received(bytes),
+        drained: () => undefined,
+        ended: () => this.fail("the node closed the connection"),
+        failed: (problem) => this.fail(problem),
+      },
+      ip,
+    );
     this.#pipe.write(bytesOf(LINK_REQUEST));
   }
 

@@ -10,7 +10,7 @@ import { conflictOf } from "./conflict.ts";
 import { isClearlyNearer } from "./distance.ts";
 import type { StatusFrame } from "./frames.ts";
 import { isConfiguredForOther, isLegacy, LegacyChoice } from "./legacy-choice.ts";
-import type { LinkedStream } from "./link.ts";
+import type { LinkedStream, LinkOwner } from "./link.ts";
 import { Link } from "./link.ts";
 import type { AgentPorts, Conflict } from "./ports.ts";
 import { inOrderOfPreference, LINKS_WANTED } from "./preference.ts";
@@ -202,6 +202,7 @@ export class Links<Stream extends LinkedStream> {
     const nodes =
       (sources.find((link) => link === this.#owner.current()) ?? sources[0])?.nodes ?? null;
     if (nodes !== null && addresses.learn(nodes)) this.#arrange();
+    for (const target of this.#targets) target.ip = announcedIp(sources, target) ?? target.ip;
     const known = addresses.takeNews(cluster);
     if (known !== null) this.#ports.report({ kind: "nodes-learnt", known });
   }
@@ -251,6 +252,8 @@ export class Links<Stream extends LinkedStream> {
       } else if (link.silentMs(nowMs) >= AGENT_PATIENCE_MS) {
         link.fail(`no reply for ${AGENT_PATIENCE_MS / 1000} seconds`);
         this.#owner.silent(target.address);
+      } else if (target.hasUntriedIp && !link.isAnswered && link.silentMs(nowMs) >= DOUBT_MS) {
+        link.fail("no reply at the IP address in DNS");
       } else if (proven >= LINKS_WANTED && !this.#isNeeded(target) && !searched.includes(target)) {
         target.closeLink();
         target.cluster = null;
@@ -288,7 +291,8 @@ export class Links<Stream extends LinkedStream> {
   #dial(target: Target<Stream>): void {
     target.dialledAtMs = this.#ports.clock.monotonicMs();
     if (target.failures === 0) target.heardAtMs = target.dialledAtMs;
-    const link: Link<Stream> = new Link<Stream>(target.address, this.#ports, {
+    target.dialledIp = target.failures > 0 ? target.ip : undefined;
+    const owner: LinkOwner = {
       statusCame: (previous) => {
         target.failures = 0;
         target.isOlderRelease = false;
@@ -312,7 +316,13 @@ export class Links<Stream extends LinkedStream> {
         if (!wasLeaving) this.#report(target, problem);
         this.#owner.lost(link, problem);
       },
-    });
+    };
+    const link: Link<Stream> = new Link<Stream>(
+      target.address,
+      this.#ports,
+      owner,
+      target.dialledIp,
+    );
     target.link = link;
   }
 
@@ -442,6 +452,16 @@ export class Links<Stream extends LinkedStream> {
     target.problem = problem;
     if (!isKnown) this.#ports.report({ kind: "unusable", address, problem });
   }
+}
+
+/** Returns an IP address that a node names for the target. A node names none for itself, or for a peer that is down. */
+function announcedIp(
+  sources: readonly Pick<Link<LinkedStream>, "nodes">[],
+  { address }: Target,
+): string | undefined {
+  return sources
+    .map(({ nodes }) => nodes?.ips?.[nodes.addresses.indexOf(address)] ?? "")
+    .find((ip) => ip !== "");
 }
 
 /** True if a dial will probably succeed soon. An address that has just failed will probably fail again. */

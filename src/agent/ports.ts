@@ -63,8 +63,11 @@ export interface AgentPorts {
   readonly identity?: { readonly host: string; readonly version: string };
   /** True if the process always stops its agent before it exits. The nodes then report any other end. */
   readonly saysGoodbye?: boolean;
-  /** Connects to a node's client port. Bytes that are written before the connection is up are queued. */
-  dial(address: string, events: PipeEvents): Pipe;
+  /**
+   * Connects to a node's client port. Bytes that are written before the connection is up are queued. `ip` is one more
+   * address of the host name, which DNS may not have yet. The certificate must still be valid for the name.
+   */
+  dial(address: string, events: PipeEvents, ip?: string): Pipe;
   /** Returns a number from 0 up to, but excluding, 1. */
   random(): number;
   /** Returns unpredictable bytes, as a string with one character per byte. */

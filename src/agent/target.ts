@@ -38,6 +38,10 @@ export class Target<Stream extends LinkedStream = LinkedStream> {
   isConfigured = false;
   /** When the agent began to leave an unlisted address. */
   retiredAtMs: Millis | null = null;
+  /** The IP address at which another node has last had a link to this one. It is tried once a dial has failed. */
+  ip: string | undefined = undefined;
+  /** The one that the latest dial has tried. */
+  dialledIp: string | undefined = undefined;
   link: Link<Stream> | null = null;
   dialledAtMs: Millis = -Infinity;
   failures = 0;
@@ -82,6 +86,7 @@ export class Target<Stream extends LinkedStream = LinkedStream> {
 
   /** Only dials show whether a node of an older release works, so they are more frequent while it has relays. */
   dialAtMs(hasNode: boolean, hasRelays: boolean): Millis {
+    if (this.hasUntriedIp) return this.failedAtMs;
     const { withoutNode, usual, olderRelease } = REDIAL_FACTOR_MAX;
     const isCalm = hasNode || this.isOlderRelease;
     const factorMax =
@@ -103,6 +108,10 @@ export class Target<Stream extends LinkedStream = LinkedStream> {
 
   lacksDistance(nowMs: Millis): boolean {
     return nowMs >= this.#measuredUntilMs;
+  }
+
+  get hasUntriedIp(): boolean {
+    return this.ip !== this.dialledIp;
   }
 
   get hasParked(): boolean {

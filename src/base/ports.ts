@@ -293,6 +293,8 @@ export interface Transport {
   problemOf?(node: NodeId): LinkProblem | null;
   /** Returns the address that a linked node lists for itself, if other nodes could dial it. Otherwise null. */
   announcedAddressOf?(node: NodeId): string | null;
+  /** Returns the IP address of a linked node. Otherwise null. */
+  ipOf?(node: NodeId): string | null;
   /** Checks that `node` answers at `address` and is acceptable as a member. Neither node stores anything. */
   probe?(node: NodeId, address: string, done: (result: ProbeResult) => void): void;
   /** True while a peer rejects this node as removed. Its links may close before the log tells it so. */

@@ -129,6 +129,11 @@ export class Outbound {
     return this.#transport?.announcedAddressOf?.(node) ?? null;
   }
 
+  /** See `Transport.ipOf`. */
+  ipOf(node: NodeId): string | null {
+    return this.#transport?.ipOf?.(node) ?? null;
+  }
+
   /** See `Transport.probe`. If the transport cannot probe, `done` is called at once with null. */
   probe(node: NodeId, address: string, done: (result: ProbeResult | null) => void): void {
     if (this.#transport?.probe === undefined) done(null);

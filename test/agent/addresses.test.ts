@@ -168,6 +168,30 @@ suite("agent: following the nodes", (test) => {
     }
   });
 
+  test("an agent keeps up with nodes that restart at new IP addresses, which DNS does not have yet", () => {
+    const { cluster, first, client } = started(true);
+    const announce = (): void => {
+      for (const node of first) {
+        const ips = first.map((peer) => (peer === node || !peer.isUp ? "" : (peer.newIp ?? "old")));
+        node.announce(addressesOf(first), [], ips);
+      }
+    };
+    for (const node of first) {
+      node.kill();
+      node.newIp = `10.0.0.${node.id}`;
+      announce();
+      cluster.pass(1_500);
+      node.isUp = true;
+      announce();
+      client.send("a");
+      cluster.pass(1_500);
+    }
+    client.send("b");
+    cluster.pass(10);
+
+    assert.equal([client.received, client.isClosed], ["SUBSCRIBEaaab", false]);
+  });
+
   test("a restarted agent finds its cluster, although another has taken the configured addresses", () => {
     const { cluster, first, second, agent, client, start } = replaced();
     form(first, "two");

@@ -57,6 +57,8 @@ export class FakeNode {
   readonly frames: AgentFrame[] = [];
   readonly opened: OpenFrame[] = [];
   dials = 0;
+  /** Set while DNS leads to a dead machine, and only this IP address leads to the node. */
+  newIp: string | null = null;
   /** The number of further streams that it accepts. */
   room = Infinity;
   /** What has arrived outside of links. */
@@ -87,8 +89,18 @@ export class FakeNode {
     this.status = { ...this.status, ...status };
   }
 
-  announce(addresses: readonly string[], splitClusters: readonly string[] = []): void {
-    this.#list = { kind: "nodes", cluster: this.status.cluster, addresses, splitClusters };
+  announce(
+    addresses: readonly string[],
+    splitClusters: readonly string[] = [],
+    ips?: string[],
+  ): void {
+    this.#list = {
+      kind: "nodes",
+      cluster: this.status.cluster,
+      addresses,
+      splitClusters,
+      ...(ips && { ips }),
+    };
     for (const send of this.#followers) send(this.#list);
   }
 
@@ -113,7 +125,9 @@ export class FakeNode {
     for (const reset of this.#resets) reset();
   }
 
-  accept(agent: SimProcess, events: PipeEvents): Pipe {
+  accept(agent: SimProcess, events: PipeEvents, ip?: string): Pipe {
+    const silent = { end: ignore, close: ignore, destroy: ignore, pause: ignore, resume: ignore };
+    if (this.newIp !== null && ip !== this.newIp) return { ...silent, write: () => true };
     let isOpen = true;
     this.dials += 1;
     const delayUs = (): number => Math.round(500 * this.roundTripMs);
@@ -288,10 +302,11 @@ export class VirtualAgent {
       options.addresses ?? cluster.nodes.map(({ address }) => address),
       {
         ...{ clock, scheduler: this.process.scheduler(clock), login: () => this.login },
-        dial: (address, events) =>
+        dial: (address, events, ip) =>
           (address === BALANCER ? cluster.balance() : cluster.node(address)).accept(
             this.process,
             events,
+            ip,
           ),
         random: () => random.next() / 2 ** 32,
         randomBytes: (count) => String(random.next()).padEnd(count, "."),

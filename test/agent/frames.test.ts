@@ -80,6 +80,10 @@ const nodeFrame: fc.Arbitrary<NodeFrame> = fc.oneof(
     addresses: fc.subarray(["a:1", "[::1]:2"]),
     splitClusters: fc.array(textOf()),
   }),
+  fc.record({
+    ...{ kind: kind("nodes"), cluster: textOf(), addresses: fc.subarray(["a:1", "b:2"]) },
+    ...{ splitClusters: fc.array(textOf()), ips: fc.array(textOf()) },
+  }),
   fc.record({ kind: kind("leaderless"), isLeaderless: fc.boolean() }),
   fc.record({ kind: kind("cancelled"), isDone: fc.boolean() }),
   fc.record({

@@ -12,6 +12,7 @@ import {
   pipeOf,
   socketProblem,
   SYSTEM_PORTS,
+  withIp,
 } from "../../client/connector/sockets.ts";
 import { VERSION } from "../../config/version.ts";
 import { createLog, streamSink, type Logger } from "../../node/log.ts";
@@ -127,7 +128,8 @@ class AgentProcess {
       ...SYSTEM_PORTS,
       identity: { host: hostname(), version: VERSION },
       saysGoodbye: true,
-      dial: (address, receiver) => this.#dial(address, receiver, nodes.includes(address)),
+      dial: (address, receiver, ip) =>
+        this.#dial(address, receiver, nodes.includes(address) && ip === undefined, ip),
       login: () => this.#settings.access.login,
       report: (event) => {
         events.report(event);
@@ -168,8 +170,8 @@ class AgentProcess {
     log.info({ version: VERSION, addresses, nodes }, `listening on ${addresses.join(" and ")}`);
   }
 
-  #dial(address: string, events: PipeEvents, isInitial: boolean): Pipe {
-    const socket = dialNode(address, this.#settings.access.tls);
+  #dial(address: string, events: PipeEvents, isInitial: boolean, ip?: string): Pipe {
+    const socket = dialNode(address, withIp(this.#settings.access.tls, ip));
     socket.once("connect", () => {
       if (!this.#listeners.isPeerOf(socket)) return;
       if (!isInitial) return void socket.destroy(new Error("it is this agent"));

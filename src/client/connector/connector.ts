@@ -11,7 +11,7 @@ import type { Millis } from "../../base/ids.ts";
 import type { Scheduler } from "../../base/ports.ts";
 import { ClientStream } from "./client-stream.ts";
 import { FlushableTls } from "./flushable-tls.ts";
-import { dialNode, forwardEvents, pipeOf, SYSTEM_PORTS } from "./sockets.ts";
+import { dialNode, forwardEvents, pipeOf, SYSTEM_PORTS, withIp } from "./sockets.ts";
 import { CONNECTOR_VERSION } from "./version.ts";
 
 /** The value of ioredis's option `Connector`. Its instance type is `never`, to fit the class of every ioredis version. */
@@ -161,11 +161,11 @@ class SharedAgent {
       {
         ...SYSTEM_PORTS,
         scheduler: BACKGROUND,
-        dial: (address, events) => {
+        dial: (address, events, ip) => {
           const socket =
             tls === false
               ? dialNode(address, undefined).unref()
-              : this.#dialTls(address, { ...(tls !== true && tls), ...verified });
+              : this.#dialTls(address, withIp({ ...(tls !== true && tls), ...verified }, ip));
           forwardEvents(socket, events);
           return pipeOf(socket);
         },

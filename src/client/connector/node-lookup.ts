@@ -1,6 +1,6 @@
 /** Resolves the host names of nodes. One name may resolve to several nodes, and a lookup may outlast a dial. */
 import { lookup, type LookupAddress, type LookupAllOptions } from "node:dns";
-import type { LookupFunction } from "node:net";
+import { isIP, type LookupFunction } from "node:net";
 
 type Resolver = (
   name: string,
@@ -43,6 +43,27 @@ export function nodeLookup(resolver: Resolver = (...args) => lookup(...args)): L
       (error: NodeJS.ErrnoException) => callback(error, []),
     );
   };
+}
+
+/**
+ * Adds `ip` to the results of `resolve`, or replaces its error. A connection tries each address briefly and the last one
+ * patiently, and a wrong one may accept it, so `isFirst` should vary between dials.
+ */
+export function lookupWithIp(
+  resolve: LookupFunction,
+  ip: string,
+  isFirst: boolean,
+): LookupFunction {
+  const added = { address: ip, family: isIP(ip) };
+  if (added.family === 0) return resolve;
+  return (name, options, callback) =>
+    resolve(name, { ...options, all: true }, (error, result, family = 4) => {
+      const found = typeof result === "string" ? [{ address: result, family }] : result;
+      const others = error === null ? found.filter(({ address }) => address !== ip) : [];
+      const all = isFirst ? [added, ...others] : [...others, added];
+      if (options.all === true) callback(null, all);
+      else callback(null, all[0]?.address ?? ip, all[0]?.family);
+    });
 }
 
 /** Keeps the system's preference between IPv4 and IPv6. Sorting undoes the rotation that a name server may add. */

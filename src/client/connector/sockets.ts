@@ -7,7 +7,7 @@ import type { AgentPorts, Pipe, PipeEvents } from "../../agent/ports.ts";
 import { parseEndpoint } from "../../base/address.ts";
 import { assert } from "../../base/assert.ts";
 import type { Millis } from "../../base/ids.ts";
-import { nodeLookup } from "./node-lookup.ts";
+import { lookupWithIp, nodeLookup } from "./node-lookup.ts";
 
 /** How long a closing connection waits for a peer that does not read its last replies or does not close. */
 const LINGER_MS: Millis = 5_000;
@@ -32,6 +32,12 @@ const lookup = nodeLookup();
 export function dialNode(address: string, tls: ConnectionOptions | undefined): Socket {
   const options = dialOptions(address, tls);
   return (tls === undefined ? connect(options) : connectTls({ ...tls, ...options })).setNoDelay();
+}
+
+/** Makes a connection also try `ip`, see `AgentPorts.dial`. Without TLS, nothing would verify that address. */
+export function withIp<Tls extends ConnectionOptions | undefined>(tls: Tls, ip?: string): Tls {
+  if (tls === undefined || ip === undefined) return tls;
+  return { ...tls, lookup: lookupWithIp(tls.lookup ?? lookup, ip, Math.random() < 0.5) };
 }
 
 export function dialOptions(

@@ -1,5 +1,6 @@
 /** The addresses that a node announces to the agents which follow the cluster. */
 import type { NodesFrame } from "../../agent/frames.ts";
+import { REVISIONS } from "../../agent/frames.ts";
 import { parseEndpoint } from "../../base/address.ts";
 import type { Millis } from "../../base/ids.ts";
 import { tlsAddress } from "../../cluster/clients/client-address.ts";
@@ -10,6 +11,7 @@ import { foreignParts, partOfNode } from "../../machine/split/sides.ts";
 const CHECK_MS: Millis = 250;
 
 interface Follower {
+  readonly revision: number;
   send(frame: NodesFrame): void;
 }
 
@@ -28,7 +30,7 @@ export class NodeList {
     if (this.#followers.has(follower)) return;
     this.#followers.add(follower);
     if (this.#sent === null) this.check();
-    else follower.send(this.#sent);
+    else sendList(follower, this.#sent);
   }
 
   delete(follower: Follower): void {
@@ -44,8 +46,14 @@ export class NodeList {
     const list = currentList(this.#core);
     if (list === null || JSON.stringify(list) === JSON.stringify(this.#sent)) return;
     this.#sent = list;
-    for (const follower of this.#followers) follower.send(list);
+    for (const follower of this.#followers) sendList(follower, list);
   }
+}
+
+function sendList(follower: Follower, { ips, ...list }: NodesFrame): void {
+  follower.send(
+    ips !== undefined && follower.revision >= REVISIONS.v0_14 ? { ...list, ips } : list,
+  );
 }
 
 /** Returns null while the list would lack a working node, because all agents would then crowd onto the others. */
@@ -58,12 +66,19 @@ function currentList(core: NodeCore): NodesFrame | null {
   const splitClusters = foreignParts(map).map((part) => part.cluster);
   // Only an agent's configuration says on which side of a split its applications belong.
   if (map.split !== undefined) return { kind: "nodes", cluster, addresses: [], splitClusters };
-  const addresses = new Set<string>();
+  const ips = new Map<string, string>();
   for (const { id } of members) {
     if (partOfNode(map, id) !== undefined) continue;
     const address = id === self ? tlsAddress(core) : reports.of(id)?.tlsAddress;
     if (address === undefined && outbound.isConnected(id)) return null;
-    if (address !== undefined && parseEndpoint(address).ok) addresses.add(address);
+    if (address !== undefined && parseEndpoint(address).ok)
+      ips.set(address, outbound.ipOf(id) ?? "");
   }
-  return { kind: "nodes", cluster, addresses: [...addresses], splitClusters };
+  return {
+    kind: "nodes",
+    cluster,
+    addresses: [...ips.keys()],
+    splitClusters,
+    ips: [...ips.values()],
+  };
 }
