@@ -6,13 +6,14 @@ import {
   readdirSync,
   readFileSync,
   rmSync,
-  symlinkSync,
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { DASHBOARD_LIBRARIES, root } from "../bundles.ts";
+import { writeDebianFiles } from "./debian.ts";
+import { maintenanceWarning } from "./node-schedule.ts";
 import { run } from "./run.ts";
 import { copyRuntime, inspectRuntime, type Runtime } from "./runtime.ts";
 
@@ -27,7 +28,10 @@ function manifestOf(directory: string): Manifest {
   return JSON.parse(readFileSync(join(root, directory, "package.json"), "utf8")) as Manifest;
 }
 
-const { version, description, author = "Paxlock", engines } = manifestOf(".");
+const { version, description, author, engines } = manifestOf(".");
+
+/** The interpreter that is compiled into `wasmoon-lua5.1`. */
+const LUA_VERSION = "5.1.5";
 
 /** Writes the files that both packages have. */
 function writeTree(tree: string, runtime: Runtime): void {
@@ -45,6 +49,10 @@ function writeTree(tree: string, runtime: Runtime): void {
   // `npm sbom --omit=dev` would also omit the packages that development tools share with the server.
   run("npm", ["pkg", "delete", "devDependencies", "scripts"], tree);
   writeFileSync(join(tree, "sbom.cdx.json"), billOfMaterials(tree, runtime));
+
+  // The dependencies' programs would need a Node.js on the PATH, and their dotfiles serve only their developers.
+  run("find", ["node_modules", "-name", ".?*", "-prune", "-exec", "rm", "-r", "{}", "+"], tree);
+  run("chmod", ["-R", "a-x,a+X", "node_modules", "dist"], tree);
 }
 
 /** Adds the components that npm does not know to be in the packages. */
@@ -56,11 +64,14 @@ function billOfMaterials(tree: string, runtime: Runtime): string {
   };
   // npm uses the name of the directory.
   bill.metadata.component.name = "paxlock";
-  const add = (source: string, name: string, release: string): void => {
+  const add = (source: string, name: string, release: string, vendorAndProduct?: string): void => {
     const purl = `pkg:${source}/${name}@${encodeURIComponent(release)}`;
-    bill.components.push({ type: "library", name, version: release, purl });
+    // Scanners find the vulnerabilities of a generic component only by its CPE.
+    const cpe = vendorAndProduct && `cpe:2.3:a:${vendorAndProduct}:${release}:*:*:*:*:*:*:*`;
+    bill.components.push({ type: "library", name, version: release, purl, cpe });
   };
-  add("generic", "node", runtime.version);
+  add("generic", "node", runtime.version, "nodejs:node.js");
+  add("generic", "lua", LUA_VERSION, "lua:lua");
   for (const name of DASHBOARD_LIBRARIES)
     add("npm", name, manifestOf(`node_modules/${name}`).version);
   if (runtime.libatomic !== undefined)
@@ -68,34 +79,10 @@ function billOfMaterials(tree: string, runtime: Runtime): string {
   return `${JSON.stringify(bill, null, 2)}\n`;
 }
 
-/** Adds the files of the Debian package to `stage`, which already has the tree. */
-function writeDebianFiles(stage: string, architecture: string, { glibc }: Runtime): void {
-  for (const name of ["postinst", "postrm"])
-    cpSync(new URL("maintainer-script.sh", import.meta.url), join(stage, "DEBIAN", name));
-  for (const path of ["usr/bin", "usr/share/doc/paxlock"])
-    mkdirSync(join(stage, path), { recursive: true });
-  symlinkSync("../lib/paxlock/current/bin/paxlock", join(stage, "usr/bin/paxlock"));
-  writeFileSync(
-    join(stage, "usr/share/doc/paxlock/copyright"),
-    `${readFileSync(join(root, "LICENSE"), "utf8")}
-The licences of the included software are next to its files in
-/usr/lib/paxlock/package, where sbom.cdx.json lists it.
-`,
-  );
-  writeFileSync(
-    join(stage, "DEBIAN/control"),
-    `Package: paxlock
-Version: ${version}
-Architecture: ${architecture}
-Maintainer: ${author}
-Installed-Size: ${run("du", ["-sk", stage]).replace(/\s.*/s, "")}
-Depends: libc6 (>= ${glibc}), libgcc-s1, libstdc++6
-Section: database
-Priority: optional
-Description: distributed lock server
- ${description}
-`,
-  );
+/** Returns the contact from Debian's usual variables, or from `package.json`. */
+function maintainerOf({ DEBFULLNAME = "Paxlock", DEBEMAIL = "" }): string | undefined {
+  if (DEBEMAIL === "") return author;
+  return DEBEMAIL.includes("<") ? DEBEMAIL : `${DEBFULLNAME} <${DEBEMAIL}>`;
 }
 
 function pack(stage: string): void {
@@ -106,14 +93,22 @@ function pack(stage: string): void {
     },
   });
   const runtime = inspectRuntime(values.runtime, engines.node.replace(">=", ""));
+  const warning = maintenanceWarning(runtime.version, new Date());
+  if (warning !== null) process.stderr.write(`pack:linux: warning: ${warning}\n`);
   const architecture = run("dpkg", ["--print-architecture"]).trim();
   const out = resolve(values.out);
-  const name = `paxlock-${version}-linux-${architecture}`;
+  const name = `paxlock-${version}-node${runtime.version}-linux-${architecture}`;
   const tree = join(stage, "usr/lib/paxlock/package");
   mkdirSync(out, { recursive: true });
 
   writeTree(tree, runtime);
-  writeDebianFiles(stage, architecture, runtime);
+  writeDebianFiles(stage, {
+    version: `${version}+node${runtime.version}`,
+    architecture,
+    description,
+    maintainer: maintainerOf(process.env),
+    glibc: runtime.glibc,
+  });
   // The services run as other users, whatever the builder's umask is.
   run("chmod", ["-R", "u=rwX,go=rX", stage]);
 

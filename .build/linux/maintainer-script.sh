@@ -18,6 +18,18 @@ remove_unused() {
   done
 }
 
+# Warns about a copy from npm or an archive. Shells and systemd search /usr/local before /usr.
+warn_about_other_copies() {
+  for other in /usr/local/sbin/paxlock /usr/local/bin/paxlock; do
+    [ -e "${DPKG_ROOT-}$other" ] && [ ! "${DPKG_ROOT-}$other" -ef current/bin/paxlock ] || continue
+    echo "paxlock: warning: $other hides this package, also from systemd." \
+      "Remove it, for example with: npm uninstall --global paxlock. Then restart the services." >&2
+  done
+  [ ! -d "${DPKG_ROOT-}/usr/lib/node_modules/paxlock" ] ||
+    echo "paxlock: warning: npm has also installed /usr/bin/paxlock, and deletes it when it uninstalls its copy." \
+      "Run: npm uninstall --global paxlock. Then install this package again, and restart the services." >&2
+}
+
 case $1 in
 configure)
   previous=$(readlink current || true)
@@ -27,6 +39,7 @@ configure)
   mv -T next current
   # A command that is just starting may have chosen the previous copy.
   remove_unused "$new" "$previous"
+  warn_about_other_copies
   ;;
 remove | purge)
   rm -f current next

@@ -52,6 +52,7 @@ export function inspectRuntime(command: string, oldest: string): Runtime {
 export function copyRuntime({ path, licence, libatomic }: Runtime, directory: string): void {
   mkdirSync(directory);
   copyFileSync(path, join(directory, "node"));
+  run("strip", ["node"], directory);
   copyFileSync(licence, join(directory, "LICENSE"));
   if (libatomic === undefined) return;
   copyFileSync(libatomic, join(directory, LIBATOMIC));

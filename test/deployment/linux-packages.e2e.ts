@@ -139,7 +139,7 @@ suite(
         assert.is(await host.run("env a.b=c paxlock exec job -- printenv a.b"), "c\n");
 
         const { components } = JSON.parse(await host.run("cat paxlock-*.cdx.json")) as {
-          components: { name: string; version: string }[];
+          components: { name: string; version: string; cpe?: string }[];
         };
         const lockfile = JSON.parse(readFileSync(join(root, "package-lock.json"), "utf8")) as {
           packages: Record<string, { version: string; dev?: boolean }>;
@@ -153,8 +153,37 @@ suite(
               ),
           );
         assert.equal(missing, []);
-        assert.ok(components.some(({ name }) => name === "node"));
+        const runtime = (await host.run("/opt/*/paxlock-*/runtime/node -v")).slice(1).trim();
+        assert.equal(
+          components.flatMap(({ cpe }) => cpe?.replaceAll(":*", "") ?? []),
+          [`cpe:2.3:a:nodejs:node.js:${runtime}`, "cpe:2.3:a:lua:lua:5.1.5"],
+        );
+        await host.run(
+          `ls paxlock_${VERSION}+node${runtime}_*.deb paxlock-*node${runtime}-*.tar.gz`,
+        );
       });
+    });
+
+    test("the installation warns only if another copy would hide or delete the package's command", async () => {
+      await withHost(async (host) => {
+        const warnings = async (setUp: string): Promise<string> =>
+          host.run(`${setUp}; ${INSTALL} 2>&1 | grep warning || true`);
+        assert.is(await warnings("ln -s /usr/bin/paxlock /usr/local/bin"), "");
+        assert.match(
+          await warnings("ln -sf /bin/true /usr/local/bin/paxlock"),
+          "/usr/local/bin/paxlock hides this package",
+        );
+        assert.match(
+          await warnings("rm /usr/local/bin/paxlock; mkdir -p /usr/lib/node_modules/paxlock"),
+          /^[^\n]*install this package again[^\n]*\n$/,
+        );
+      });
+    });
+
+    test("lintian finds no error in the Debian package", async () => {
+      await (packing ??= output(packCommand(paxlockCommand([]).command)));
+      const args = ["-c", "lintian --allow-root --fail-on error *.deb"];
+      await output({ command: "sh", args, cwd: packages });
     });
 
     test("the build refuses a runtime that needs another library", async () => {
@@ -169,6 +198,6 @@ suite(
   },
   {
     timeoutMs: 1_200_000,
-    needs: ["root", "namespaces", "debootstrap", "patchelf", "ip", "curl", "redis-cli"],
+    needs: ["root", "namespaces", "debootstrap", "patchelf", "lintian", "ip", "curl", "redis-cli"],
   },
 );

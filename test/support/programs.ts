@@ -15,6 +15,7 @@ const packages = {
   go: "golang",
   initdb: "postgresql",
   javac: "default-jdk-headless",
+  lintian: "lintian",
   make: "make",
   mongod: "mongodb",
   mvn: "maven",
