@@ -229,6 +229,19 @@ suite("cli/init", (test) => {
     });
   });
 
+  test("a new member inherits hold-feature-level, but the nodes of a restore do not", async () => {
+    await withGenerated(async (files) => {
+      appendFileSync(join(files.root, "node-3/node.conf"), "Hold-Feature-Level 16\ngroups 2\n");
+      await files.init("--replace 3");
+      assert.is(files.node(4).pinnedLevel, 16);
+
+      await files.init("--restore");
+
+      assert.is(files.node(1).pinnedLevel, 0);
+      assert.match(files.read("node-1/node.conf"), /^groups 2$/m);
+    });
+  });
+
   test("during a replacement of the CA, the files of any two consecutive steps trust each other", async () => {
     await withGenerated(async (files) => {
       const state = () => ({
