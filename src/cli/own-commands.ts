@@ -197,6 +197,36 @@ export const STATUS_COMMAND = {
   ],
 } as const satisfies OwnCommand;
 
+export const RESTART_DEFAULTS = {
+  unit: "paxlock",
+  config: "/etc/paxlock/node.conf",
+  timeoutMs: 600_000,
+} as const;
+
+export const RESTART_COMMAND = {
+  name: "restart",
+  options: [
+    {
+      name: "unit",
+      placeholder: "name",
+      meaning: "The node's systemd unit.",
+      default: RESTART_DEFAULTS.unit,
+    },
+    {
+      name: "config",
+      placeholder: "file",
+      meaning: "The node's configuration file. PAXLOCK_CONFIG is not used.",
+      default: RESTART_DEFAULTS.config,
+    },
+    {
+      name: "timeout",
+      placeholder: "time",
+      meaning: "How long to wait for the restarted node to catch up.",
+      default: `${RESTART_DEFAULTS.timeoutMs / 60_000}m`,
+    },
+  ],
+} as const satisfies OwnCommand;
+
 export const LOG_DUMP_COMMAND = {
   name: "log dump",
   rejectsServeOptions: true,

@@ -124,7 +124,7 @@ export function cannotServe({ node, diskFailure, groups, degraded }: NodeStatus)
   );
 }
 
-async function beforeStop(asked: Asked): Promise<void> {
+export async function beforeStop(asked: Asked): Promise<void> {
   let shown = "";
   const step = async (): Promise<Pending | null> => {
     const obstacle = await tryToStop(asked);
@@ -245,7 +245,7 @@ async function askCluster(
   return { view: { ...view, problems, warnings, ...(hints.length > 0 && { hints }) }, layout };
 }
 
-async function askView(client: NodeClient): Promise<ClusterView> {
+export async function askView(client: NodeClient): Promise<ClusterView> {
   const asked = await ownStatus(client);
   const others = await askPeers(client, asked);
   const view = viewCluster(asked, others);
@@ -280,7 +280,7 @@ function isChangingLeader({ nodes, groups }: ClusterView): boolean {
   });
 }
 
-async function ownStatus(client: NodeClient): Promise<NodeStatus> {
+export async function ownStatus(client: NodeClient): Promise<NodeStatus> {
   const status = await askStatus(client, null);
   if (typeof status !== "string") return status;
   throw new NodeUnreachable(`${formatEndpoint(client.endpoint)}: ${status}`);
