@@ -216,6 +216,16 @@ export function levelPinned(subject: string, level: number): ErrorReply {
   );
 }
 
+export function cannotHoldLevel(inUse: number, needed: number): ErrorReply {
+  return errorReply(
+    `ERR PAXOS.UPGRADE HOLD needs feature level ${needed}, but this node uses level ${inUse}, so the command has no effect; to hold a lower level, start an upgraded node with --hold-feature-level`,
+  );
+}
+
+export const LEVEL_HELD_AGAIN = errorReply(
+  "ERR PAXOS.UPGRADE HOLD ran at the same time, so the feature level is still held",
+);
+
 export function unknownZone(known: readonly string[]): ErrorReply {
   const zones = known.length === 0 ? "no node has --zone" : `the zones are ${known.join(", ")}`;
   return errorReply(`ERR no known node is in such a zone; ${zones}`);

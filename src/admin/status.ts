@@ -207,6 +207,8 @@ const STATUS = record({
   ),
   /** The wall time of the last completed backup. Absent if there has been none. */
   lastBackupMs: optional(integer),
+  /** The feature level that PAXOS.UPGRADE HOLD keeps. Absent without such a hold. */
+  heldLevel: optional(integer),
   /** The highest node ID that has been used or reserved. Absent while many IDs remain. */
   highestNodeId: optional(integer),
   /** Set in a cluster that a split has created. */

@@ -88,6 +88,7 @@ export class AdminServices {
         removeNode: (node) => this.#members.removeNode(request, node),
         handOver: (id, node) => handOver(context, request, parts.leadership, { id, node }),
         prefer: () => parts.preference.command(request),
+        holdLevel: () => parts.levels.hold(request),
         confirmUpgrade: () => parts.levels.confirmUpgrade(request),
         replicas: (count) => replicasCommand(context, request, parts.placement, count),
         split: () => splitCommand(context, request, { balancer: parts.balancer, ask: this.#ask }),

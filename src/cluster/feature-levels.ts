@@ -1,15 +1,16 @@
-/** Raises the feature level of idle groups. A level rises only with a log entry, so they get a no-op. */
+/** Raises and holds the feature level. A level rises only with a log entry, so idle groups get a no-op. */
 import type { ErrorReply, Reply } from "../base/reply.ts";
-import { OK } from "../base/reply.ts";
+import { isError, OK } from "../base/reply.ts";
 import * as errors from "../admin/errors.ts";
 import type { Group } from "../group/group.ts";
 import { NO_OP } from "../group/no-op.ts";
-import { LEAST_FEATURE_LEVEL } from "../machine/feature-level.ts";
+import { onBehalfOf } from "../group/request.ts";
+import { FEATURES, LEAST_FEATURE_LEVEL } from "../machine/feature-level.ts";
 import type { NodeContext } from "../router/node-context.ts";
 import type { AdminRequest } from "./admin-request.ts";
 import { forwardToLeader, isMember, markStarted } from "./admin-request.ts";
 import type { Task } from "./task.ts";
-import { nextTick } from "./task.ts";
+import { nextTick, write } from "./task.ts";
 import { WriteGuard } from "./write-guard.ts";
 
 export class FeatureLevels {
@@ -23,11 +24,13 @@ export class FeatureLevels {
   /** Raises the groups that this node leads to the level that all nodes allow. Call this periodically. */
   run(): void {
     const { self, members, groups, outbound, catalog } = this.#context;
-    const { supportedLevel } = catalog;
+    const { supportedLevel, releaseLevel } = catalog;
     for (const group of groups) {
-      if (group.hosted?.leads !== true || group.summary.level >= supportedLevel) continue;
+      if (group.hosted?.leads !== true || group.summary.level >= releaseLevel) continue;
       const peers = [...members, ...group.summary.members].filter(({ id }) => id !== self);
-      const level = Math.min(supportedLevel, ...peers.map(({ id }) => outbound.featureLevelOf(id)));
+      const isFree = group.id === 0 && catalog.heldLevel === 0;
+      const own = isFree ? outbound.pin.allowed(releaseLevel) : supportedLevel;
+      const level = Math.min(own, ...peers.map(({ id }) => outbound.allowedLevelOf(id)));
       // The minimum level means that a peer has not announced its release yet.
       if (level > LEAST_FEATURE_LEVEL) this.raise([group], level);
     }
@@ -45,19 +48,40 @@ export class FeatureLevels {
     const { self, members, outbound, catalog } = this.#context;
     if (this.#context.group(0).summary.level >= level) return null;
     const isPinned =
-      catalog.supportedLevel < level ||
-      members.some(({ id }) => id !== self && outbound.featureLevelOf(id) < level);
+      catalog.heldLevel > 0 ||
+      outbound.pin.allowed(catalog.releaseLevel) < level ||
+      members.some(({ id }) => id !== self && outbound.allowedLevelOf(id) < level);
     return (
       this.#releaseError(subject, level) ?? (isPinned ? errors.levelPinned(subject, level) : null)
     );
   }
 
-  /** Runs PAXOS.UPGRADE. The leader of group 0 logs the new level there, which lets the other groups follow. */
+  /** Runs PAXOS.UPGRADE HOLD, and returns the level that is held. */
+  *hold(request: AdminRequest): Task<Reply> {
+    const context = this.#context;
+    const { summary } = context.group(0);
+    for (; summary.level < FEATURES.levelHold; yield* nextTick()) {
+      if (!isMember(context, context.self)) return errors.NO_MEMBER;
+      if (this.levelError("PAXOS.UPGRADE HOLD", FEATURES.levelHold) !== null)
+        return errors.cannotHoldLevel(summary.level, FEATURES.levelHold);
+    }
+    // The leader may propose a rise before it has applied the hold. A second write follows all such entries.
+    for (let previous: Reply = null; ;) {
+      const level = yield* this.#writeHold(request, true);
+      if (isError(level) || level === previous) return level;
+      previous = level;
+    }
+  }
+
+  /** Runs PAXOS.UPGRADE CONFIRM. The leader of group 0 logs the new level there, which lets the other groups follow. */
   *confirmUpgrade(request: AdminRequest): Task<Reply> {
     const context = this.#context;
     const { groups, outbound } = context;
     const { releaseLevel } = context.catalog;
     const group = context.group(0);
+    // A forwarded copy can outlast the client's command, and would then end a later hold.
+    const refusal = request.isFromPeer ? null : yield* this.#endHold(request);
+    if (refusal !== null) return refusal;
     for (; ; yield* nextTick()) {
       if (!isMember(context, context.self)) return errors.NO_MEMBER;
       if (group.summary.level < releaseLevel) {
@@ -67,11 +91,34 @@ export class FeatureLevels {
           forwardToLeader(context, request, group);
           continue;
         }
+        if (group.hosted.leads && context.catalog.heldLevel > 0) return errors.LEVEL_HELD_AGAIN;
         outbound.pin.release(releaseLevel);
       }
       if (this.raise(groups, releaseLevel)) return OK;
       markStarted(context, request, group);
     }
+  }
+
+  /** Ends the hold only if all nodes run the same feature level. Otherwise the level would rise later, unasked. */
+  *#endHold(request: AdminRequest): Task<ErrorReply | null> {
+    const context = this.#context;
+    const { self, members, outbound, catalog } = context;
+    if (!isMember(context, self) || context.group(0).summary.level < FEATURES.levelHold)
+      return null;
+    const peers = members.filter(({ id }) => id !== self);
+    const newest = Math.max(...peers.map(({ id }) => outbound.releaseLevelOf(id)));
+    const error =
+      this.#releaseError("PAXOS.UPGRADE", catalog.releaseLevel) ??
+      (catalog.releaseLevel < newest ? errors.releaseTooOld("PAXOS.UPGRADE", self, newest) : null);
+    if (error !== null) return catalog.heldLevel > 0 ? error : null;
+    // This node may not have applied a recent hold, so it writes in any case.
+    const reply = yield* this.#writeHold(request, false);
+    return isError(reply) ? reply : null;
+  }
+
+  #writeHold(request: AdminRequest, isHeld: boolean): Task<Reply> {
+    request.isStarted = true;
+    return write(this.#context.group(0), { kind: "level-hold", isHeld }, onBehalfOf(request.sink));
   }
 
   #releaseError(subject: string, level: number): ErrorReply | null {

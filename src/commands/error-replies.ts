@@ -618,7 +618,7 @@ export const PREFER_USAGE = errorReply(
   "ERR PAXOS.PREFER takes NODE and node ids, ZONE and zone names, NONE, or no argument",
 );
 export const UPGRADE_USAGE = errorReply(
-  "ERR PAXOS.UPGRADE takes the argument CONFIRM; afterwards, the upgrade cannot be rolled back",
+  "ERR PAXOS.UPGRADE takes the argument CONFIRM, after which the upgrade cannot be rolled back, or HOLD",
 );
 export const TOO_MANY_REPLICAS_ARGUMENTS = errorReply(
   "ERR wrong number of arguments for 'paxos.replicas' command",

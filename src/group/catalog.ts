@@ -28,6 +28,8 @@ export interface Catalog {
   readonly foundingGroups: number;
   /** The highest feature level that this node may use. It is below {@link releaseLevel} while an upgrade is held. */
   readonly supportedLevel: number;
+  /** The feature level that PAXOS.UPGRADE HOLD keeps, or 0. */
+  readonly heldLevel: number;
   /** The highest feature level that this node can apply. */
   readonly releaseLevel: number;
   /** The memory limit of a group whose log entries specify none. */

@@ -1,15 +1,18 @@
 /**
- * `--hold-feature-level`: keeps the cluster at the previous release's level until the operator confirms an upgrade.
+ * Keeps the cluster at the previous release's level until the operator confirms an upgrade. The limits apply where
+ * levels are looked up (`Outbound.featureLevelOf`, `Catalog.supportedLevel`), so a feature needs no code for them.
  *
- * A node announces its pin in the handshake, and the other nodes then treat it like a node of the older release. The
- * pin applies where levels are looked up (`Outbound.featureLevelOf`, `Catalog.supportedLevel`), so a feature needs no
- * code for it.
+ * **PAXOS.UPGRADE HOLD** is a record in group 0. Another group's leader may not have applied it yet, so no node uses a
+ * level above 17 until some group has reached it. Only the leader of group 0 takes that step, and it obeys the record.
+ *
+ * **`--hold-feature-level`**, a pin, also works below level 17. A node announces its pin in the handshake, and the
+ * other nodes then treat it like a node of the older release.
  *
  * A pin keeps the level in use, whatever the option says: a higher level would lock out the previous release. Only a
  * new cluster rises to the option's level. A confirmation is therefore just a log entry with the new level, which ends
  * the pin on every node that applies it, also after a restart with the same option.
  */
-import { LEAST_FEATURE_LEVEL } from "../machine/feature-level.ts";
+import { FEATURES, LEAST_FEATURE_LEVEL } from "../machine/feature-level.ts";
 
 export class LevelPin {
   /** This node's `--hold-feature-level`, or Infinity. */
@@ -18,6 +21,8 @@ export class LevelPin {
   readonly #levelInUse: () => number;
   /** The highest feature level that is known to be in use or confirmed. */
   #released = 0;
+  /** The highest feature level that no record in group 0 can forbid. */
+  #reached: number = FEATURES.levelHold;
 
   /** `option` is `--hold-feature-level`, or 0 if unset. `levelInUse` returns the highest feature level of any group. */
   constructor(option: number, startedEmpty: boolean, levelInUse: () => number) {
@@ -41,6 +46,12 @@ export class LevelPin {
    * peer.
    */
   limit(releaseLevel: number, peerPin = Infinity): number {
+    if (releaseLevel > this.#reached) this.#reached = Math.max(this.#reached, this.#levelInUse());
+    return Math.min(this.#reached, this.allowed(releaseLevel, peerPin));
+  }
+
+  /** Like {@link limit}, for the leader of group 0 while its state has no hold. */
+  allowed(releaseLevel: number, peerPin = Infinity): number {
     return this.levelUnder(Math.min(this.level, peerPin), releaseLevel);
   }
 

@@ -100,6 +100,11 @@ export class Outbound {
     return this.pin.limit(this.releaseLevelOf(node), this.pinnedLevelOf(node));
   }
 
+  /** Returns the highest feature level to which the node lets group 0 rise, see `LevelPin.allowed`. */
+  allowedLevelOf(node: NodeId): number {
+    return this.pin.allowed(this.releaseLevelOf(node), this.pinnedLevelOf(node));
+  }
+
   /** Returns the highest feature level of the node's release. Features must use {@link featureLevelOf} instead. */
   releaseLevelOf(node: NodeId): number {
     return this.#transport?.featureLevelOf(node) ?? LEAST_FEATURE_LEVEL;

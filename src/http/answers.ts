@@ -373,6 +373,7 @@ export const cluster = ofCommand({
       },
       {
         upgrade: object("HeldUpgrade", { supportedLevel: number, heldBy: list(number) }),
+        heldLevel: number,
         preferredLeaders: object("PreferredLeaders", { nodes: list(number), zones: list(text) }),
         sentinelMaster: number,
         lastBackupMs: number,

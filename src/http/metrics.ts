@@ -102,10 +102,11 @@ const ROWS: readonly Row[] = [
   },
   {
     name: "paxlock_upgrade_held",
-    help: "1 while this node's --hold-feature-level holds back an upgrade",
+    help: "1 during PAXOS.UPGRADE HOLD, or while this node's --hold-feature-level holds back an upgrade",
     read: (server) => {
-      const own = server.status().nodes.find(({ node }) => node === server.nodeId);
-      return [[Number(own?.pinnedLevel !== undefined)]];
+      const { nodes, heldLevel } = server.status();
+      const own = nodes.find(({ node }) => node === server.nodeId);
+      return [[Number((heldLevel ?? own?.pinnedLevel) !== undefined)]];
     },
   },
   {

@@ -26,6 +26,7 @@ const NAMES = [
   "receipt-horizons",
   "step-limit",
   "tenant-usage",
+  "level-hold",
 ] as const;
 
 export type DocumentName = (typeof NAMES)[number];

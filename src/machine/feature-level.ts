@@ -274,6 +274,8 @@ export const FEATURES = {
   idlePlacesFree: 17,
   /** Scripts know LOCK.STATS, and reject it. */
   lockStatistics: 17,
+  /** PAXOS.UPGRADE HOLD exists. Group 0 stores the hold, and reaches every later level before the other groups. */
+  levelHold: 17,
 } as const;
 
 /** The highest feature level that this build supports. */

@@ -14,6 +14,7 @@ import type { Database } from "./keyspace/database.ts";
 import type { Keyspace } from "./keyspace/keyspace.ts";
 import { votesMaxOf } from "./keyspace/redlock-votes.ts";
 import { strandedHolds } from "./legacy/provisional-holds.ts";
+import { heldLevelOf } from "./level-hold.ts";
 import { formatToken } from "./locks/format-token.ts";
 import type { PlaceViews, SessionView } from "./locks/lock-views.ts";
 import { LocalPlaceViews } from "./locks/polling/place-views.ts";
@@ -187,6 +188,11 @@ export class Inspector {
   /** Returns the empty string for a document that was never written. */
   document(name: DocumentName): string {
     return this.#keyspace.documents.get(name);
+  }
+
+  /** The feature level that PAXOS.UPGRADE HOLD keeps, or 0. */
+  get heldLevel(): number {
+    return heldLevelOf(this.#keyspace);
   }
 
   /** True if the node has been removed, so that its forwarded writes do not run. */

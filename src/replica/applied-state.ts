@@ -201,6 +201,9 @@ export function localCatalog(first: () => Machine, pin: () => LevelPin): Catalog
     get supportedLevel() {
       return pin().limit(first().featureLevel);
     },
+    get heldLevel() {
+      return first().inspect.heldLevel;
+    },
     get releaseLevel() {
       return first().featureLevel;
     },

@@ -118,10 +118,12 @@ export class Proposer {
     // With placement, also require the nodes outside the group, which forward to it and may host it later [G3].
     // `placedLevel` is a lower bound, so that a new group can work while a node is down.
     const floor = this.#hooks.placedLevel();
-    let level = outbound.pin.limit(machine.featureLevel);
+    let level = outbound.pin.allowed(machine.featureLevel);
     for (const { id } of floor === 0 ? members : [...members, ...this.#context.members]) {
-      if (id !== self) level = Math.min(level, outbound.featureLevelOf(id));
+      if (id !== self) level = Math.min(level, outbound.allowedLevelOf(id));
     }
+    if (level > machine.level && (this.#group.id !== 0 || machine.inspect.heldLevel > 0))
+      level = outbound.pin.limit(level);
     // With placement, a node leaves group 0 last.
     if (level > machine.level && this.#group.id === 0 && floor === 0)
       level = Math.max(machine.level, Math.min(level, this.#levelOfAllGroups()));
@@ -148,7 +150,7 @@ export class Proposer {
     for (const members of this.#hooks.membersByGroup()) {
       if (members.length === 0) return LEAST_FEATURE_LEVEL;
       const peers = members.filter(({ id }) => id !== self);
-      level = Math.min(level, ...peers.map(({ id }) => outbound.featureLevelOf(id)));
+      level = Math.min(level, ...peers.map(({ id }) => outbound.allowedLevelOf(id)));
     }
     return level;
   }

@@ -260,6 +260,16 @@ suite("backup/restore", (test) => {
     assert.ok(fresh.machine.inspect.lockVersion > old.machine.inspect.lockVersion);
   });
 
+  test("a restored cluster does not inherit a hold of the feature level", () => {
+    const [old, fresh] = [single(), single()];
+    old.acquire("k", "x", LONG);
+    const level = old.apply({ kind: "level-hold", isHeld: true });
+
+    assert.equal(restore(copyOf(old), [fresh]), { kind: "restored", keys: 1 });
+
+    assert.equal([old.machine.inspect.heldLevel, fresh.machine.inspect.heldLevel], [level, 0]);
+  });
+
   test("[R2] tokens increase through a restore of a restored cluster, and a later restore of the first copy", () => {
     const old = single();
     old.acquire("k", "x");

@@ -1,4 +1,4 @@
-/** `--hold-feature-level` and PAXOS.UPGRADE CONFIRM. `upgrade/rolling.e2e.ts` rolls back to a real earlier release. */
+/** `--hold-feature-level` and PAXOS.UPGRADE. `upgrade/rolling.e2e.ts` rolls back to a real earlier release. */
 // runner: slow
 import fc from "fast-check";
 import * as assert from "uvu/assert";
@@ -35,6 +35,7 @@ function writeEverywhere(world: ClusterWorld): void {
 
 function run(world: ClusterWorld, node: NodeId, line: string): string {
   const reply = world.answered(world.node(node).admin(...line.split(" ")));
+  if (typeof reply === "number") return String(reply);
   return reply === OK ? "OK" : textOf(reply);
 }
 
@@ -46,7 +47,85 @@ function status(world: ClusterWorld): string {
   return statusText(viewCluster(first, others));
 }
 
+/** The feature level of the next release. */
+const NEXT = FEATURE_LEVEL + 1;
+
+/** Restarts the nodes, one after another, with a release of the given level. */
+function install(
+  world: ClusterWorld,
+  featureLevels: Record<NodeId, number>,
+  level: number,
+  nodes = world.nodes,
+): void {
+  for (const node of nodes) {
+    featureLevels[node.id] = level;
+    restart(node);
+    world.pass(2_000);
+    world.until("every group has a leader", () => world.allLed());
+  }
+}
+
 suite("cluster/level-pin", (test) => {
+  test("PAXOS.UPGRADE HOLD lasts through an upgrade, a rollback and an outage, and CONFIRM ends it for good", () => {
+    for (const nodes of [1, 3]) {
+      const featureLevels: Record<NodeId, number> = {};
+      const world = ClusterWorld.ready({ nodes, groups: 4, featureLevels });
+      world.pass(2_000);
+      assert.is(run(world, nodes, "paxos.upgrade hold"), `${FEATURE_LEVEL}`);
+      assert.match(status(world), "the feature level is held for an upgrade");
+
+      for (const level of [NEXT, FEATURE_LEVEL, NEXT]) install(world, featureLevels, level);
+      for (const node of world.nodes) node.kill();
+      for (const node of world.nodes) node.start();
+      world.until("every group has a leader", () => world.allLed());
+      writeEverywhere(world);
+
+      assert.equal(levels(world), [FEATURE_LEVEL]);
+      assert.match(status(world), `in use: ${FEATURE_LEVEL}, supported by all nodes: ${NEXT}`);
+      assert.match(status(world), "(held by PAXOS.UPGRADE HOLD); run PAXOS.UPGRADE CONFIRM, or");
+
+      assert.is(run(world, nodes, "paxos.upgrade confirm"), "OK");
+      assert.ok(world.node(nodes).core.groups.every(({ summary }) => summary.level === NEXT));
+      install(world, featureLevels, NEXT + 1);
+      world.pass(5_000);
+      assert.equal(levels(world), [NEXT + 1]);
+      assert.not.match(status(world), "held");
+    }
+  });
+
+  test("no node ends a hold while the releases differ or a node is down, but each does after a rollback", () => {
+    const featureLevels: Record<NodeId, number> = {};
+    const world = ClusterWorld.ready({ featureLevels });
+    world.pass(2_000);
+    run(world, 1, "paxos.upgrade hold");
+    install(world, featureLevels, NEXT, [world.node(3)]);
+    for (const { id } of world.nodes)
+      assert.match(run(world, id, "paxos.upgrade confirm"), "upgrade all nodes first");
+    world.node(3).kill();
+    world.pass(2_000);
+    assert.match(run(world, 1, "paxos.upgrade confirm"), /^TRYAGAIN .* node 3/);
+    assert.match(status(world), "held");
+
+    featureLevels[3] = FEATURE_LEVEL;
+    world.node(3).start();
+    world.pass(2_000);
+    assert.is(run(world, world.follower(0).id, "paxos.upgrade confirm"), "OK");
+    assert.not.match(status(world), "held");
+  });
+
+  test("PAXOS.UPGRADE HOLD fails on every node of a cluster below its level, and names the option", () => {
+    const before = FEATURES.levelHold - 1;
+    for (const options of [{ featureLevels: { 2: before } }, { heldLevels: { 2: before } }]) {
+      const world = ClusterWorld.ready(options);
+      writeEverywhere(world);
+      for (const { id } of world.nodes)
+        assert.match(
+          run(world, id, "paxos.upgrade hold"),
+          /^ERR .* no effect.*--hold-feature-level/,
+        );
+    }
+  });
+
   test("idle groups reach the level that all nodes allow without a write, and then log nothing", () => {
     const featureLevels = { 3: OLD };
     const world = ClusterWorld.ready({ groups: 4, featureLevels });

@@ -271,6 +271,7 @@ suite("commands/tenant", (test) => {
       "CLIENT LIST",
       "SLOWLOG GET",
       "PAXOS.STATUS",
+      "PAXOS.UPGRADE HOLD",
       "LOCK.DEADLOCKS",
       "SCRIPT FLUSH",
       "SHUTDOWN",

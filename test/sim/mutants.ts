@@ -70,6 +70,8 @@ const REMOTE = [
 /** Small runs in which replicas move between four nodes. */
 const PLACED = ["--placement=bootstrap", "--nodes=4", "--groups=2", "--ticks=1500"] as const;
 
+const UPGRADES = ["--upgrades", "--short", "--nodes=3", "--ticks=6000", "--clients=1"] as const;
+
 /** Small runs in which Redlock clients vote while members change. */
 const REDLOCK = ["--redlock", "--clients=1", "--groups=1", "--nodes=3", "--faults=none"] as const;
 
@@ -305,8 +307,22 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a feature is used before all nodes know it",
     file: "replica/proposer.ts",
-    find: "if (id !== self) level = Math.min(level, outbound.featureLevelOf(id));",
-    replace: "if (id === self) level = Math.max(level, outbound.featureLevelOf(id));",
+    find: "if (id !== self) level = Math.min(level, outbound.allowedLevelOf(id));",
+    replace: "if (id === self) level = Math.max(level, outbound.allowedLevelOf(id));",
+  },
+  {
+    title: "only group 0 obeys a hold of the feature level",
+    file: "replica/proposer.ts",
+    find: "(this.#group.id !== 0 || machine.inspect.heldLevel > 0)",
+    replace: "machine.inspect.heldLevel > 0",
+    flags: [...UPGRADES, "--groups=3"],
+  },
+  {
+    title: "a hold is acknowledged while a higher level is already proposed",
+    file: "cluster/feature-levels.ts",
+    find: "isError(level) || level === previous",
+    replace: "isError(level) || level !== previous",
+    flags: [...UPGRADES, "--groups=1"],
   },
   {
     title: "group 0 raises its level while an older node votes in another group",

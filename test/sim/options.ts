@@ -81,6 +81,7 @@ export const USAGE = `npm run sim -- [flags]
   --numbered         lock clients number their requests, and some arrive late
   --resends          streams send the same commands through several nodes, as in an eighth of all
                      runs without flags
+  --upgrades         an operator holds the feature level, upgrades nodes, rolls back and confirms
   --preference       an operator changes the leader preference, and handovers last
   --history          nodes export their history to two sinks that fail
   --damage           running nodes find their files damaged, and rewrite them
@@ -146,6 +147,7 @@ export function readFlags(args: readonly string[]): Flags | string {
         numbered: { type: "boolean" },
         resends: { type: "boolean" },
         preference: { type: "boolean" },
+        upgrades: { type: "boolean" },
         history: { type: "boolean" },
         damage: { type: "boolean" },
         verify: { type: "boolean" },
@@ -218,6 +220,7 @@ class Reader {
       "verify",
       "damage",
       "preference",
+      "upgrades",
       "collections",
       "fields",
       "numbered",

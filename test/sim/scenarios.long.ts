@@ -270,6 +270,16 @@ suite(
       new SteadyCluster({ seed: "steady", nodes: 6, minutes: 1, write: () => undefined }).run();
     });
 
+    test("a held feature level lasts through upgrades, rollbacks and faults, with and without placement", () => {
+      const small = { upgrades: true, short: true, clients: 1, lockClients: 2, ticks: 6_000 };
+      const faults = ["crash", "network", "handover"] as const;
+      for (const given of [{ nodes: 3, groups: 4, moves: true }, PLACED]) {
+        const isExercised = (seed: string): boolean =>
+          passed(seed, { ...given, ...small, faults }).of("releases rolled back") > 0;
+        assert.ok(["one", "two", "three", "four"].some(isExercised), "nothing was rolled back");
+      }
+    });
+
     test("leaders follow the last acknowledged preference through faults, with and without placement", () => {
       const small = { preference: true, short: true, clients: 1, lockClients: 2, zones: 2 };
       const faults = ["crash", "network", "handover", "members"] as const;

@@ -97,6 +97,8 @@ export interface World {
   readonly cluster: ClusterOptions;
   readonly tally: Tally;
   readonly historyRun?: HistoryRun | null;
+  /** Chooses the releases, which are otherwise random. */
+  readonly upgrades?: { releaseOf(id: NodeId): number } | null;
   readonly frontEnd?: ((node: SimNode) => NodeFrontEnd) | undefined;
 }
 
@@ -219,6 +221,7 @@ export class SimNode {
     if (mayUpgrade && this.#random.split(`release of life ${this.life}`).chance(1, 2)) {
       this.#featureLevel = NEWER_LEVEL;
     }
+    this.#featureLevel = this.#world.upgrades?.releaseOf(this.id) ?? this.#featureLevel;
     const clock = this.#clock;
     const scheduler = process.scheduler(clock);
     const frontEnd = this.#world.frontEnd?.(this);

@@ -96,6 +96,7 @@ import { Tally } from "./tally.ts";
 import type { TraceLevel } from "./trace.ts";
 import { NONE, Trace } from "./trace.ts";
 import { Turnover } from "./turnover.ts";
+import { UpgradeRun } from "./upgrade-run.ts";
 import { startFileDamage } from "./file-damage.ts";
 import { startStateScans } from "./state-scans.ts";
 
@@ -159,6 +160,7 @@ export class Simulation implements World, FaultyWorld {
   readonly #redlock: RedlockClients;
   readonly #resends: ResendRun;
   readonly historyRun: HistoryRun | null;
+  readonly upgrades: UpgradeRun | null;
   readonly #operator: Operator;
   /** Null in a run without placement. */
   readonly #placement: PlacementRun | null;
@@ -359,6 +361,7 @@ export class Simulation implements World, FaultyWorld {
         })
       : null;
     if (this.#split !== null) this.#checkers.push(this.#split.sides);
+    this.upgrades = swarm.upgrades ? new UpgradeRun(this, this.#root.split("upgrades")) : null;
     this.historyRun = swarm.history ? new HistoryRun(events, this.#root.split("history")) : null;
     if (this.historyRun !== null) this.#checkers.push(this.historyRun.checker);
     // The cached handlers would miss a checker that is added later.
@@ -477,6 +480,7 @@ export class Simulation implements World, FaultyWorld {
     this.#resends.start();
     const preference = new PreferenceRun(this, this.#root.split("preference"));
     if (this.swarm.preference) preference.start();
+    this.upgrades?.start();
     if (this.swarm.moves) this.#operator.start();
     this.#placement?.start();
     this.#split?.start();
@@ -485,6 +489,7 @@ export class Simulation implements World, FaultyWorld {
       this.events.runUntil(this.events.nowUs + REST_EVERY_MS * 1000);
     }
     if (this.#split === null) this.events.runUntil(endUs);
+    this.upgrades?.stop();
     this.#heal();
     this.events.runUntil(this.events.nowUs + this.swarm.aftermathMs * 1000);
     this.clients.stop();
@@ -505,6 +510,7 @@ export class Simulation implements World, FaultyWorld {
     this.#resends.check();
     this.#split?.inspect();
     if (this.swarm.preference) preference.finish();
+    this.upgrades?.finish();
     this.#endSessions();
     if (this.#placement !== null && this.swarm.endsQuietly) holdQuietly(this);
     this.#addresses?.check();
@@ -645,6 +651,7 @@ export class Simulation implements World, FaultyWorld {
         this.line("apply", id, group, index, operations.length);
         this.tally.add("operations applied", operations.length);
         if (applied.isVoid) this.tally.add("void entries");
+        else this.upgrades?.applied(applied.entry.level);
         if (applied.entry.level > FEATURE_LEVEL) this.tally.add("entries of a newer release");
         const nowMs = this.events.nowMs;
         this.#split?.applied(node(), group, index, applied);

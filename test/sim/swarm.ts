@@ -112,6 +112,8 @@ export interface Swarm {
   readonly damage: boolean;
   /** An operator changes the leader preference, see `preference-run.ts`. */
   readonly preference: boolean;
+  /** An operator holds and confirms upgrades, see `upgrade-run.ts`. */
+  readonly upgrades: boolean;
   /** Clients keep locks in hashes and sorted sets, see `collection-clients.ts`. */
   readonly collections: boolean;
   /** Clients keep locks in hash fields with their own TTLs, see `collection-clients.ts`. */
@@ -403,6 +405,7 @@ function drawOptions(random: Prng, given: Partial<Swarm>): Swarm {
     verify: false,
     damage: false,
     preference: false,
+    upgrades: false,
     collections: false,
     fields: false,
     numbered: false,

@@ -10,6 +10,7 @@ export const INTERNAL_KINDS = [
   "leader-preference" as const,
   "tenant-usage" as const,
   "backup-done" as const,
+  "level-hold" as const,
   ...(["resent-read", "wait-undo", "streams-ended"] as const),
   ...(["state-scan", "raise-tokens"] as const),
   ...(["history-options", "history-configure", "history-confirm", "history-action"] as const),

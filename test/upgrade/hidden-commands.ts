@@ -482,6 +482,10 @@ function backup(log: Recorder): void {
   for (const wallMs of [1_000, Number.MAX_SAFE_INTEGER]) log.run({ kind: "backup-done", wallMs });
 }
 
+function levelHold(log: Recorder): void {
+  for (const isHeld of [false, true, true, false]) log.run({ kind: "level-hold", isHeld });
+}
+
 function tenantUsage(log: Recorder): void {
   const db = 40;
   log.run(
@@ -659,4 +663,5 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "leased-hashes", level: 13, run: leasedHashes },
   { name: "ended-streams", level: 17, run: endedStreams },
   { name: "first-vote", level: 17, run: firstVote },
+  { name: "level-hold", level: 17, run: levelHold },
 ];

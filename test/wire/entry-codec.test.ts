@@ -21,6 +21,7 @@ import { truncations } from "./damage.ts";
 import {
   internalEntry,
   backupEntry,
+  levelHoldEntry,
   tenantUsageEntry,
   replicaChecksEntry,
   directoryEntry,
@@ -453,6 +454,13 @@ suite("wire/entry-codec", (test) => {
     assert.equal(encodeEntry(tenantUsageEntry), bytes);
   });
 
+  test("the hold of the feature level has its golden bytes", () => {
+    const bytes = golden("log-v2/level-hold", () => encodeEntry(levelHoldEntry));
+
+    assert.equal(decodeEntry(bytes), levelHoldEntry);
+    assert.equal(encodeEntry(levelHoldEntry), bytes);
+  });
+
   test("the record of a backup has its golden bytes", () => {
     const bytes = golden("log-v2/backup-done", () => encodeEntry(backupEntry));
 
@@ -541,6 +549,7 @@ suite("wire/entry-codec", (test) => {
         transactionEntry,
         internalEntry,
         backupEntry,
+        levelHoldEntry,
         tenantUsageEntry,
         replicaChecksEntry,
         nodeIdEntry,

@@ -165,6 +165,11 @@ export const tenantUsageEntry: Entry = {
   operations: [{ kind: "tenant-usage", tenant: 40, locks: 300, waiters: 2, bytes: 90_000 }],
 };
 
+export const levelHoldEntry: Entry = {
+  ...internalEntry,
+  operations: [true, false].map((isHeld) => ({ kind: "level-hold", isHeld })),
+};
+
 export const backupEntry: Entry = {
   ...internalEntry,
   operations: [{ kind: "backup-done", wallMs: 1_800_000_000_000 }],

@@ -261,6 +261,7 @@ const fields: {
   "raise-tokens": { epoch: row, counter: row },
   "tenant-usage": { tenant: db, locks: row, waiters: row, bytes: row },
   "backup-done": { wallMs: row },
+  "level-hold": { isHeld: fc.boolean() },
   "history-rewind": {
     stream: fc.string(),
     sink: fc.string(),

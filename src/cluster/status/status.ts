@@ -90,6 +90,7 @@ export function nodeStatus(
     rescuesDefaultUser: options.rescuesDefaultUser ?? false,
     ...(certificates.length === 0 ? {} : { certificates }),
     ...(context.catalog.lastBackupMs === 0 ? {} : { lastBackupMs: context.catalog.lastBackupMs }),
+    ...(context.catalog.heldLevel === 0 ? {} : { heldLevel: context.catalog.heldLevel }),
     ...(highestNodeId < NODE_ID_WARNING ? {} : { highestNodeId }),
     ...(map.origin === undefined ? {} : { isSplitOff: true }),
     ...(recovery === null ? {} : { recovery }),

@@ -36,6 +36,7 @@ export interface Workflows {
   removeNode(node: NodeId): Task<Reply>;
   handOver(group: GroupId, node: NodeId): Task<Reply>;
   prefer(): Task<Reply>;
+  holdLevel(): Task<Reply>;
   confirmUpgrade(): Task<Reply>;
   /** Sets the replica count, or returns it if `count` is null. */
   replicas(count: number | null): Task<Reply>;

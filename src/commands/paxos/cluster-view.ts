@@ -99,8 +99,10 @@ export interface ClusterView {
   readonly tolerance: Tolerance;
   /** The feature level that all groups use; null if only nodes of version 0.1.0 answered. */
   readonly featureLevel: number | null;
-  /** Present while `--hold-feature-level` holds back an upgrade. `supportedLevel` is the level that all nodes support. */
+  /** Present while an upgrade is held back. All nodes support `supportedLevel`, and `heldBy` have `--hold-feature-level`. */
   readonly upgrade?: { readonly supportedLevel: number; readonly heldBy: readonly NodeId[] };
+  /** The feature level that PAXOS.UPGRADE HOLD keeps. Absent without such a hold. */
+  readonly heldLevel?: number;
   /** Absent if all nodes are equally preferred. `nodes` includes the nodes of the zones. */
   readonly preferredLeaders?: {
     readonly nodes: readonly NodeId[];
@@ -154,7 +156,8 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
       ...(status?.isStopping === true ? { stopping: true } : {}),
     };
   });
-  const upgrade = pendingUpgrade(statuses, nodes);
+  const heldLevel = heldLevelOf(statuses);
+  const upgrade = pendingUpgrade(statuses, nodes, heldLevel);
   const lastBackupMs = Math.max(...statuses.map((status) => status.lastBackupMs ?? 0));
   return {
     cluster: asked.cluster,
@@ -164,6 +167,7 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
     tolerance: toleranceOf(nodes, groups),
     featureLevel: levelInUse(statuses, groups),
     ...(upgrade === null ? {} : { upgrade }),
+    ...(heldLevel === undefined ? {} : { heldLevel }),
     ...preferredLeaders(statuses),
     ...sentinelMaster(statuses),
     ...(lastBackupMs === 0 ? {} : { lastBackupMs }),
@@ -201,6 +205,7 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
       ...(asked.isSplitOff === true && lastBackupMs === 0 ? [NO_BACKUP_SINCE_SPLIT] : []),
       ...restoreWarnings(statuses),
       ...(upgrade === null ? [] : [upgradeWarning(upgrade, nodes, statuses)]),
+      ...(upgrade === null && heldLevel !== undefined ? [UNUSED_HOLD] : []),
       ...nodes
         .filter(({ stopping }) => stopping)
         .map(({ node }) => `node ${node} is about to stop`),
@@ -250,9 +255,18 @@ function nodeIdWarnings(statuses: readonly NodeStatus[]): string[] {
 
 type PendingUpgrade = NonNullable<ClusterView["upgrade"]>;
 
+const UNUSED_HOLD = "the feature level is held for an upgrade; PAXOS.UPGRADE CONFIRM ends the hold";
+
+/** The node that has applied the most of group 0 decides. */
+function heldLevelOf(statuses: readonly NodeStatus[]): number | undefined {
+  const applied = ({ groups }: NodeStatus): number => groups[0]?.appliedIndex ?? 0;
+  return statuses.toSorted((a, b) => applied(b) - applied(a))[0]?.heldLevel;
+}
+
 function pendingUpgrade(
   statuses: readonly NodeStatus[],
   nodes: readonly ViewNode[],
+  heldLevel = Infinity,
 ): PendingUpgrade | null {
   const heldBy = statuses
     .filter((status) =>
@@ -261,7 +275,8 @@ function pendingUpgrade(
     .map(({ node }) => node)
     .sort((a, b) => a - b);
   const supportedLevel = Math.min(...nodes.map(({ featureLevel }) => featureLevel ?? Infinity));
-  return heldBy.length === 0 ? null : { supportedLevel, heldBy };
+  const isHeld = heldBy.length > 0 || nodes.some((node) => (node.featureLevel ?? 0) > heldLevel);
+  return isHeld ? { supportedLevel, heldBy } : null;
 }
 
 function upgradeWarning(
@@ -270,7 +285,8 @@ function upgradeWarning(
   statuses: readonly NodeStatus[],
 ): string {
   const isReady = nodes.every(({ featureLevel }) => featureLevel === supportedLevel);
-  const held = `held by ${heldBy.length === 1 ? "node" : "nodes"} ${heldBy.join(", ")}`;
+  const pins = `${heldBy.length === 1 ? "node" : "nodes"} ${heldBy.join(", ")}`;
+  const held = `held by ${heldBy.length === 0 ? "PAXOS.UPGRADE HOLD" : pins}`;
   const when = isReady ? "" : " once all nodes run the new release";
   // One group at a higher feature level is enough for an older release to refuse the data directory.
   const levels = statuses.flatMap(({ groups }) => groups.map(({ featureLevel }) => featureLevel));

@@ -1,25 +1,28 @@
-/** PAXOS.UPGRADE. Its workflow is in `cluster/feature-levels.ts`. */
+/** PAXOS.UPGRADE. Its workflows are in `cluster/feature-levels.ts`. */
 import { isError } from "../../base/reply.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import { isWord } from "../arguments.ts";
 import * as errors from "../error-replies.ts";
-import { token } from "../spec.ts";
+import { oneOf, token } from "../spec.ts";
 import { adminCommand, RETRY } from "./definition.ts";
+
+const ACTIONS = ["hold", "confirm"] as const;
 
 export const upgradeSpec = adminCommand({
   name: "paxos.upgrade",
   arity: -1,
   onMove: "tied",
   summary:
-    "Confirms an upgrade that --hold-feature-level holds back, and raises all groups to the new feature level. This cannot be undone",
+    "HOLD keeps the feature level in use, so that an upgrade can be rolled back, and returns that level. CONFIRM ends a hold, also that of --hold-feature-level, and raises all groups to the new level. A rise cannot be undone",
   complexity: "O(N) in the number of groups",
   since: "0.5.0",
   level: FEATURES.upgradeCommand,
-  arguments: [token("CONFIRM")],
+  arguments: [oneOf("action", [token("HOLD"), token("CONFIRM")])],
   parse: ([, word = "", ...rest]) =>
-    isWord(word, "confirm") && rest.length === 0 ? null : errors.UPGRADE_USAGE,
+    ACTIONS.find((action) => isWord(word, action) && rest.length === 0) ?? errors.UPGRADE_USAGE,
   isAudited: () => true,
-  run: ({ workflows }) => workflows.confirmUpgrade(),
-  // The client may use a new feature at once, so its node must have applied PAXOS.UPGRADE CONFIRM too.
+  run: ({ workflows }, action) =>
+    action === "hold" ? workflows.holdLevel() : workflows.confirmUpgrade(),
+  // Only CONFIRM is forwarded. The client may use a new feature at once, so its node must have applied the rise too.
   afterForwarding: (reply) => (isError(reply) ? reply : RETRY),
 });

@@ -89,7 +89,7 @@ export const CLUSTER_OPTIONS = [
     min: 0,
     max: FEATURE_LEVEL,
     meaning:
-      "Keeps the cluster at this feature level until PAXOS.UPGRADE CONFIRM, so that an upgrade can be rolled back. Use the level that paxlock status shows before the upgrade.",
+      "Keeps the cluster at this feature level until PAXOS.UPGRADE CONFIRM, so that an upgrade can be rolled back. Use the level that paxlock status shows before the upgrade. From level 17, PAXOS.UPGRADE HOLD does this without an option.",
     zero: "the level rises as soon as all nodes are upgraded",
     danger: "Features of higher levels are unavailable until you confirm.",
   },

@@ -38,6 +38,7 @@ import {
 import * as history from "./history.ts";
 import * as internal from "./internal.ts";
 import * as keys from "./keys.ts";
+import * as levelHold from "./level-hold.ts";
 import * as lockReads from "./lock-reads.ts";
 import * as locks from "./locks.ts";
 import * as nodeIds from "./node-ids.ts";
@@ -163,6 +164,7 @@ const TABLE = {
   ...split,
   ...history,
   ...backup,
+  ...levelHold,
   ...quotas,
   ...replicaChecks,
   ...abandon,

@@ -12,6 +12,7 @@ import { NO_ORIGINS } from "../entry.ts";
 import { mapRefusal } from "../error-replies.ts";
 import { historyAfterSplit } from "../history/settings.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
+import { heldLevelOf, setLevelHold } from "../level-hold.ts";
 import type { OwnershipFacts } from "../moves/ownership.ts";
 import type { OperationHost } from "../operations/definition.ts";
 import type { Script } from "../script-cache.ts";
@@ -47,6 +48,8 @@ interface Seed {
   readonly history?: string | undefined;
   /** Absent unless the limit is raised. */
   readonly stepLimit?: number | undefined;
+  /** Absent unless the feature level is held. */
+  readonly isLevelHeld?: true | undefined;
 }
 
 /**
@@ -64,6 +67,7 @@ export function encodeSeed(
     ownership: keyspace.ownership.facts,
     history: keyspace.documents.get("history-options") || undefined,
     stepLimit: raisedStepLimit(keyspace),
+    isLevelHeld: heldLevelOf(keyspace) > 0 || undefined,
     counters: { tokenEpoch, tokenCounter, nextRow },
     tenants: tenantNames(keyspace)
       .filter((name) => foreignNameError(map, "tenant", name) === null)
@@ -97,6 +101,7 @@ export function applySeed(keyspace: Keyspace, text: string, host: OperationHost)
     documents.set("history-options", historyAfterSplit(seed.history, cluster, seed.index));
   }
   setStepLimit(keyspace, seed.stepLimit);
+  setLevelHold(keyspace, seed.isLevelHeld === true);
   ownership.change(level, seed.ownership, KeySlots.NONE);
   for (const [name, fields] of seed.tenants) writeTenant(keyspace, name, new Map(fields));
   for (const [name, fields] of seed.users) writeUser(keyspace, name, new Map(fields));

@@ -69,6 +69,19 @@ suite("cluster/split", (test) => {
     assertSplit(rig);
   });
 
+  test("both sides keep a hold of the feature level, and each ends it alone", () => {
+    const rig = new SplitWorld();
+    const { world } = rig;
+    const level = world.answered(world.node(1).admin("paxos.upgrade", "hold"));
+    const held = () => [1, 5].map((id) => world.node(id).core.status().heldLevel);
+    rig.complete(1);
+    assert.equal(held(), [level, level]);
+
+    assert.is(world.answered(world.node(5).admin("paxos.upgrade", "confirm")), OK);
+    world.pass(1_000);
+    assert.equal(held(), [level, undefined]);
+  });
+
   test("neither cluster recreates a tenant or user of the other, and new tenants get unused databases [X1]", () => {
     const rig = new SplitWorld();
     rig.complete(4);

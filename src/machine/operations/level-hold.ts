@@ -1,0 +1,19 @@
+/** The operation of PAXOS.UPGRADE. */
+import { FEATURES } from "../feature-level.ts";
+import { setLevelHold } from "../level-hold.ts";
+import { defineOperation } from "./definition.ts";
+import { flag } from "./fields.ts";
+
+/** Holds the feature level of group 0, or ends the hold. Returns the level in use. */
+export const LEVEL_HOLD = defineOperation({
+  kind: "level-hold",
+  code: 112,
+  fields: { isHeld: flag },
+}).implement({
+  level: FEATURES.levelHold,
+  isWrite: true,
+  apply: (keyspace, { isHeld }) => {
+    setLevelHold(keyspace, isHeld);
+    return keyspace.level;
+  },
+});
