@@ -9,7 +9,7 @@ import {
   rmdirSync,
   rmSync,
 } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import * as assert from "uvu/assert";
@@ -33,20 +33,25 @@ echo "127.0.0.1 localhost" >root/etc/hosts
 mount -t tmpfs tmpfs /run
 lib=$(echo "$IMAGE"/usr/lib/*-linux-gnu)
 exec "$lib"/ld-linux-* --library-path "$lib:$lib/systemd" "$IMAGE/usr/bin/systemd-nspawn" --boot --directory root \\
-  --register=no --keep-unit --link-journal=no --resolv-conf=off --console=read-only --private-network "$@"`;
+  --register=no --keep-unit --link-journal=no --resolv-conf=off --console=read-only "$@"`;
 
 export class SystemdHost {
   readonly #directory: string;
-  readonly #mounts: readonly string[];
-  readonly #cgroups = ownCgroups().map((parent) => join(parent, `paxlock-test-${process.pid}`));
+  readonly #options: readonly string[];
+  readonly #cgroups: readonly string[];
   #container: ManagedProcess | null = null;
   #init = "";
 
-  constructor(directory: string, mounts: Readonly<Record<string, string>>) {
+  /** `options` are those of systemd-nspawn. */
+  constructor(directory: string, options: readonly string[]) {
     this.#directory = directory;
-    this.#mounts = Object.entries(mounts).map(
-      ([inside, outside]) => `--bind-ro=${outside}:${inside}`,
-    );
+    this.#options = options;
+    const name = `paxlock-test-${process.pid}-${basename(directory)}`;
+    this.#cgroups = ownCgroups().map((parent) => join(parent, name));
+  }
+
+  get networkNamespace(): string {
+    return `/proc/${this.#init}/ns/net`;
   }
 
   /** Resolves when all enabled units have started or failed. */
@@ -54,7 +59,7 @@ export class SystemdHost {
     for (const group of this.#cgroups) mkdirSync(group);
     const container = new ManagedProcess({
       command: "unshare",
-      args: ["--mount", "sh", "-ec", BOOT, "sh", ...this.#mounts],
+      args: ["--mount", "sh", "-ec", BOOT, "sh", ...this.#options],
       cwd: this.#directory,
       env: { ...ENV, IMAGE, CGROUPS: this.#cgroups.join(" ") },
     });
@@ -96,28 +101,58 @@ export class SystemdHost {
   }
 }
 
-/** `mounts` maps paths of the host to those of this machine. Node.js is `/opt/node`, which is not on the host's `PATH`. */
-export async function withSystemdHost(
-  mounts: Readonly<Record<string, string>>,
-  body: (host: SystemdHost) => Promise<void>,
+interface Machines {
+  readonly count: number;
+  /** Maps read-only paths of the hosts to those of this machine. Node.js is `/opt/node`, which is not on their `PATH`. */
+  readonly mounts: Readonly<Record<string, string>>;
+  /** A directory that all hosts can write as `/shared`. */
+  readonly shared?: string;
+}
+
+/** The hosts share the loopback network of the first one. */
+export async function withSystemdHosts(
+  { count, mounts, shared }: Machines,
+  body: (hosts: readonly SystemdHost[]) => Promise<void>,
 ): Promise<void> {
   if (!existsSync(IMAGE)) await createImage();
-  await withTemporaryDirectory(async (directory) => {
-    const host = new SystemdHost(directory, { ...mounts, "/opt/node": paxlockCommand([]).command });
+  const binds = Object.entries({ ...mounts, "/opt/node": paxlockCommand([]).command }).map(
+    ([inside, outside]) => `--bind-ro=${outside}:${inside}`,
+  );
+  if (shared !== undefined) binds.push(`--bind=${shared}:/shared`);
+  await withTemporaryDirectory(async (parent) => {
+    const hosts: SystemdHost[] = [];
     try {
-      await host.boot();
-      await body(host).catch(async (thrown: unknown) => {
-        console.log(await host.run("journalctl --lines 60 --no-pager").catch(String));
+      while (hosts.length < count) {
+        const directory = join(parent, `host-${hosts.length + 1}`);
+        mkdirSync(directory);
+        const network = hosts[0]?.networkNamespace;
+        const host = new SystemdHost(directory, [
+          ...binds,
+          network === undefined ? "--private-network" : `--network-namespace-path=${network}`,
+        ]);
+        hosts.push(host);
+        await host.boot();
+      }
+      await body(hosts).catch(async (thrown: unknown) => {
+        for (const host of hosts)
+          console.log(await host.run("journalctl --lines 60 --no-pager").catch(String));
         throw thrown;
       });
     } finally {
-      await host.powerOff();
+      await Promise.all(hosts.map((host) => host.powerOff()));
     }
   });
 }
 
+export async function withSystemdHost(
+  mounts: Machines["mounts"],
+  body: (host: SystemdHost) => Promise<void>,
+): Promise<void> {
+  await withSystemdHosts({ count: 1, mounts }, ([host]) => body(present(host, "one host runs")));
+}
+
 async function createImage(): Promise<void> {
-  const partial = `${IMAGE}.partial`;
+  const partial = `${IMAGE}.${process.pid}`;
   rmSync(partial, { recursive: true, force: true });
   mkdirSync(partial, { recursive: true });
   const debootstrap = present(findProgram("debootstrap"), "the suite needs debootstrap");
@@ -125,7 +160,9 @@ async function createImage(): Promise<void> {
   await promisify(execFile)("unshare", ["--mount", debootstrap, ...args], {
     env: { ...process.env, ...ENV },
   });
-  renameSync(partial, IMAGE);
+  // Another suite may have finished its image first.
+  if (existsSync(IMAGE)) rmSync(partial, { recursive: true });
+  else renameSync(partial, IMAGE);
 }
 
 /** Returns this process's control group in each hierarchy that systemd uses. */
