@@ -26,7 +26,7 @@ export interface Workload {
    * True if a node failure may close the connection.
    *
    * Allowed by failover.md: "A connection also closes when its node fails or stops if it"
-   * Allowed by upgrading.md: "a connection that waits or has requested a lock closes when its agent moves"
+   * Allowed by upgrading.md: "a connection that waits or has requested a lock closes when its agent switches nodes"
    */
   readonly isPinned?: boolean;
   /** How long its commands may block. */
