@@ -93,6 +93,32 @@ suite("cluster/level-pin", (test) => {
     }
   });
 
+  test("a hold that is in flight while the last node is upgraded returns the level that it really holds", () => {
+    const featureLevels = { 1: NEXT, 2: NEXT, 3: FEATURE_LEVEL };
+    const world = ClusterWorld.ready({ groups: 1, featureLevels });
+    assert.is(run(world, 1, "paxos.handover 0 1"), "OK");
+    writeEverywhere(world);
+    const [leader, follower, last] = [world.node(1), world.node(2), world.node(3)];
+    last.kill();
+    for (const { disk } of [leader, follower]) disk.stuck = true;
+    const hold = leader.admin("paxos.upgrade", "hold");
+    world.pass(20);
+
+    featureLevels[3] = NEXT;
+    last.start();
+    world.until(
+      "the leader knows the release",
+      () => leader.core.outbound.releaseLevelOf(3) === NEXT,
+    );
+    leader.write(0, setNx("k", "v"));
+    world.pass(50);
+    for (const { disk } of [leader, follower]) disk.release();
+
+    assert.is(world.answered(hold), NEXT);
+    world.pass(1_000);
+    assert.equal([levels(world), leader.core.catalog.heldLevel], [[NEXT], NEXT]);
+  });
+
   test("no node ends a hold while the releases differ or a node is down, but each does after a rollback", () => {
     const featureLevels: Record<NodeId, number> = {};
     const world = ClusterWorld.ready({ featureLevels });

@@ -315,6 +315,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "replica/proposer.ts",
     find: "(this.#group.id !== 0 || machine.inspect.heldLevel > 0)",
     replace: "machine.inspect.heldLevel > 0",
+    known: "mutant-5",
     flags: [...UPGRADES, "--groups=3"],
   },
   {
@@ -322,7 +323,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "cluster/feature-levels.ts",
     find: "isError(level) || level === previous",
     replace: "isError(level) || level !== previous",
-    flags: [...UPGRADES, "--groups=1"],
+    scenario: { file: "cluster/level-pin.test.ts", title: "a hold that is in flight" },
   },
   {
     title: "group 0 raises its level while an older node votes in another group",
