@@ -52,6 +52,7 @@ function remoteNode(states: readonly (Partial<GroupQueries> | null)[]) {
     nxWaits: { sinkOfScript: () => ({}) },
   } as unknown as ConstructorParameters<typeof Dispatcher>[0]);
   const connection = {
+    input: { isOverdue: false },
     session: fakeSession(),
     lane: new Lane(),
     inTurn: (command: () => void) => command(),

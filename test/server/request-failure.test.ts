@@ -26,6 +26,7 @@ function dispatch(lines: readonly string[], changes: Partial<ServerPort>): strin
     warn: (text: string) => events.push(text),
   } as unknown as ConstructorParameters<typeof Dispatcher>[0]);
   const connection = {
+    input: { isOverdue: false },
     session: fakeSession(),
     commandAtMs: 0,
     inTurn: (command: () => void) => command(),
