@@ -432,6 +432,8 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     if (this.#decoder.bufferedBytes === 0 || !this.#waitsForNode) return this.#endLag();
     const { db, inputBytes } = this.#owner.session;
     this.#lag ??= new InputLag(this.#host.intake.lag, tenantOf(db), this.chunkAtMs);
+    this.#lag.isAtBarrier =
+      (this.pausedBy & (PAUSE.postponed | PAUSE.fairQueue)) === PAUSE.postponed;
     this.#lag.arrived(inputBytes, this.chunkAtMs);
   }
 

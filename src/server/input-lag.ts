@@ -6,6 +6,7 @@
  * are overdue only while many connections of their tenant are behind.
  */
 import type { Millis } from "../base/ids.ts";
+import { HEAVY_WINDOW_LATE_MS } from "../base/limits.ts";
 
 /** Up to this many connections of one tenant can be behind by half of the time limit without a rejection. */
 export const DEEP_PIPELINES_MAX = 32;
@@ -31,6 +32,8 @@ export interface LagTotal {
 
 /** Exists only while the connection has input that waits. Offsets count all bytes that the connection has received. */
 export class InputLag {
+  /** True while the wait is for a pipeline barrier. That takes a round trip on an idle node too, so only a late reply counts. */
+  isAtBarrier = false;
   readonly #waitMsMax: Millis;
   readonly #crowd: Crowd;
   /** The end of each part of the input, and the value of {@link #waitedMs} at its arrival. Oldest first. */
@@ -72,7 +75,9 @@ export class InputLag {
   }
 
   #waitedBy(nowMs: Millis): Millis {
-    return this.#waitedMs + Math.min(nowMs - this.#startedAtMs, STEP_MS_MAX);
+    const stepMs = nowMs - this.#startedAtMs;
+    if (this.isAtBarrier && stepMs <= HEAVY_WINDOW_LATE_MS) return this.#waitedMs;
+    return this.#waitedMs + Math.min(stepMs, STEP_MS_MAX);
   }
 
   #setBehind(isBehind: boolean): void {

@@ -223,6 +223,24 @@ suite("server/overload", (test) => {
     assert.ok(count(many, REJECTED) > 0);
   });
 
+  test("many pipelines of transactions are rejected if replies are late, but not for their round trips", async () => {
+    const transaction = encodeCommand(["MULTI"]) + SET + encodeCommand(["EXEC"]);
+    for (const [replyMs, isRejected] of [
+      [150, false],
+      [600, true],
+    ] as const) {
+      const stage = new Stage();
+      const clients = stage.connect(2 * DEEP_PIPELINES_MAX);
+      for (const client of clients) {
+        client.push(transaction.repeat(30), "latin1");
+        client.sent = 90;
+      }
+      await stage.drain(clients, replyMs);
+      assert.ok(stage.nowMs > WAIT_MS_MAX);
+      assert.is(count(clients, REJECTED) > 0, isRejected);
+    }
+  });
+
   test("one long wait, as for an election, does not make the node reject heavy commands", async () => {
     const stage = new Stage();
     const clients = stage.connect(300);
