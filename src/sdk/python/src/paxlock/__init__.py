@@ -1,7 +1,8 @@
-"""Fair, renewed, exclusive locks with fencing tokens, for the Paxlock lock server."""
+"""Fair, renewed locks, semaphores and leader election with fencing tokens, for the Paxlock lock server."""
 
 from ._client import Paxlock
 from ._errors import LockLost, NotAcquired, Unavailable
 from ._lock import Lock
+from ._observer import Leader
 
-__all__ = ["Lock", "LockLost", "NotAcquired", "Paxlock", "Unavailable"]
+__all__ = ["Leader", "Lock", "LockLost", "NotAcquired", "Paxlock", "Unavailable"]

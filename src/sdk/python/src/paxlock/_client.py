@@ -1,124 +1,121 @@
-"""The connections to one cluster."""
+"""The kinds of locks that an application can request."""
 
 from __future__ import annotations
 
 import asyncio
 import math
-import os
-import re
-import socket
 import time
-from collections.abc import AsyncIterator, Iterator, Sequence
-from contextlib import asynccontextmanager, contextmanager, suppress
+from collections.abc import AsyncGenerator, AsyncIterator, Generator, Iterable, Iterator, Sequence
+from contextlib import asynccontextmanager, contextmanager
 from typing import Any
 
-import redis
-
-from ._errors import REPEATABLE
-from ._lock import Attempt, Lock
+from ._lock import Lock
+from ._nodes import Nodes
+from ._observer import Leader, Observer
+from ._requester import REQUEST_TIME, Requester
 from ._threads import in_thread
-
-_STEP_TIME = 20  # A connection that is silent for this long is closed.
 
 
 class Paxlock:
-    """A thread-safe client for one cluster. All times are in seconds."""
+    """A thread-safe client for one cluster. All times are in seconds.
 
-    def __init__(self, urls: Sequence[str], *, ttl: float = 10, **options: Any) -> None:
-        """`ttl` is the lease. `options`, such as `ssl_ca_certs`, are passed to redis-py."""
-        if isinstance(urls, str) or not urls or not 1 <= ttl < math.inf:
-            raise ValueError("pass a list of redis:// URLs, and a ttl of at least 1 second")
+    A `with` block raises LockLost at its end if its lock was lost. An `async with` block is cancelled first.
+    A `priority`, from 0 to 9, counts only after `enable_priorities`.
+    """
+
+    def __init__(self, urls: str | Sequence[str], *, ttl: float = 10, **options: Any) -> None:
+        """`urls` is an agent's URL, or a list of the nodes'. `ttl` is the lease. `options` are passed to redis-py."""
+        if not urls or not 1 <= ttl < math.inf:
+            raise ValueError("pass a redis:// URL or a list of them, and a ttl of at least 1 second")
         self._ttl = ttl
-        self._patience = min(2, ttl / 5)  # Leaves a renewal time to try three nodes.
-        options.update(socket_timeout=_STEP_TIME, socket_connect_timeout=_STEP_TIME)
-        options.setdefault("redis_connect_func", _log_in)
-        # Waiting requests must not use up the connections that renewals need.
-        options.update(max_connections=2**31, protocol=2)
-        self._pools = [redis.ConnectionPool.from_url(url, **options) for url in urls]
-        for pool in self._pools:
-            verifies = pool.connection_kwargs.get("ssl_cert_reqs", "required") not in (None, "none", 0)
-            if verifies and pool.connection_class is redis.SSLConnection:
-                pool.connection_kwargs.setdefault("ssl_check_hostname", True)  # Off in redis-py 5.
-        # A failover to another database or tenant would find the lock free.
-        logins = [pool.connection_kwargs for pool in self._pools]
-        if len({(one.get("username"), one.get("db", 0)) for one in logins}) > 1:
-            raise ValueError("all URLs must have the same user and database")
-        self._current = 0
+        patience = min(2, ttl / 5)  # Leaves a renewal time to try three nodes.
+        self._nodes = Nodes([urls] if isinstance(urls, str) else urls, patience, options)
+        self._observers: set[Observer] = set()
 
     @contextmanager
-    def lock(self, key: str, *, wait: float = 0) -> Iterator[Lock]:
-        """Holds `key` during a `with` block, which raises LockLost at its end after a loss."""
-        lock, pid = Lock(self, key), os.getpid()
-        lock._acquire(wait)
-        try:
-            in_thread(lock._watch_deadline)
+    def lock(
+        self, key: str | Iterable[str], *, wait: float = 0, shared: bool = False, priority: int = 0
+    ) -> Iterator[Lock]:
+        """Holds `key`, or all of several keys, during a `with` block."""
+        with self._new(key, ["SHARED"] if shared else [], priority)._hold(wait) as lock:
             yield lock
-        finally:
-            if os.getpid() == pid:  # A forked child must not release its parent's lock.
-                lock._release()
-        if lock.lost.is_set():
-            lock.check()
 
     @asynccontextmanager
-    async def async_lock(self, key: str, *, wait: float = 0) -> AsyncIterator[Lock]:
-        """Holds `key` during an `async with` block. A loss cancels the block, which raises LockLost."""
-        lock = Lock(self, key)
-        await lock._acquire_async(wait)
-        task: Any = asyncio.current_task()
-        is_inside, interrupted, is_own_cancellation = True, False, False
+    async def async_lock(
+        self, key: str | Iterable[str], *, wait: float = 0, shared: bool = False, priority: int = 0
+    ) -> AsyncIterator[Lock]:
+        """Like `lock`, for `async with`."""
+        async with self._new(key, ["SHARED"] if shared else [], priority)._hold_async(wait) as lock:
+            yield lock
 
-        def interrupt(_: object) -> None:
-            nonlocal interrupted
-            interrupted = is_inside and task.cancel()
+    @contextmanager
+    def semaphore(
+        self, key: str, limit: int, *, permits: int = 1, wait: float = 0, priority: int = 0
+    ) -> Iterator[Lock]:
+        """Holds some of a semaphore's `limit` permits during a `with` block. All clients must pass the same limit."""
+        with self._new(key, ["PERMITS", permits, "OF", limit], priority)._hold(wait) as lock:
+            yield lock
 
-        try:
-            watch = asyncio.wrap_future(in_thread(lock._watch_deadline))
-            watch.add_done_callback(interrupt)
-            try:
-                yield lock
-            finally:
-                is_inside = False
-                watch.cancel()
-                # Before Python 3.11, a task does not count its cancellations.
-                is_own_cancellation = interrupted and not (hasattr(task, "uncancel") and task.uncancel())
-        except asyncio.CancelledError:
-            if not is_own_cancellation:
-                raise
-        finally:
-            await asyncio.wrap_future(in_thread(lock._release, must_run=True))
-        if lock.lost.is_set():
-            lock.check()
+    @asynccontextmanager
+    async def async_semaphore(
+        self, key: str, limit: int, *, permits: int = 1, wait: float = 0, priority: int = 0
+    ) -> AsyncIterator[Lock]:
+        """Like `semaphore`, for `async with`."""
+        async with self._new(key, ["PERMITS", permits, "OF", limit], priority)._hold_async(wait) as lock:
+            yield lock
+
+    @contextmanager
+    def lead(
+        self, key: str, candidate: str, *, data: str = "", wait: float = math.inf, priority: int = 0
+    ) -> Iterator[Lock]:
+        """Waits to win the election `key`, and leads during a `with` block. Observers see `candidate` and `data`."""
+        with self._new(key, ["DATA", data] if data else [], priority, candidate)._hold(wait) as lock:
+            yield lock
+
+    @asynccontextmanager
+    async def async_lead(
+        self, key: str, candidate: str, *, data: str = "", wait: float = math.inf, priority: int = 0
+    ) -> AsyncIterator[Lock]:
+        """Like `lead`, for `async with`."""
+        async with self._new(key, ["DATA", data] if data else [], priority, candidate)._hold_async(wait) as lock:
+            yield lock
+
+    def observe(self, key: str) -> Generator[Leader | None, None, None]:
+        """Yields the current leader and then each change, or None while there is no leader, until `close`.
+
+        After the first value, it waits out any outage. It can skip a short term.
+        """
+        with self._observing(key) as observer:
+            while observer.advance():
+                yield observer.leader
+
+    async def async_observe(self, key: str) -> AsyncGenerator[Leader | None, None]:
+        """Like `observe`, for `async for`."""
+        with self._observing(key) as observer:
+            while await asyncio.wrap_future(in_thread(observer.advance)):
+                yield observer.leader
+
+    def enable_priorities(self, key: str) -> None:
+        """Makes the queue of `key` honour priorities. The cluster keeps this setting, so one call is enough."""
+        command = ["LOCK.SETOPTIONS", key, "POLICY", "PRIORITY"]
+        Requester(self._nodes, key).send(time.monotonic() + REQUEST_TIME, command)
 
     def close(self) -> None:
-        """Closes the connections. Release all locks first."""
-        for pool in self._pools:
+        """Ends the observers and closes the connections. Release all locks first."""
+        for observer in self._observers.copy():
+            observer.requester.stop()
+        for pool in self._nodes.pools:
             pool.disconnect()
 
-    def _call(self, attempt: Attempt, *args: Any) -> Any:
-        pool = self._pools[attempt.node]
-        connection = pool.get_connection(args[0]) if redis.VERSION < (5, 3) else pool.get_connection()
+    def _new(self, keys: str | Iterable[str], options: list[Any], priority: int, candidate: str | None = None) -> Lock:
+        return Lock(self._nodes, self._ttl, keys, options + (["PRIORITY", priority] if priority else []), candidate)
+
+    @contextmanager
+    def _observing(self, key: str) -> Iterator[Observer]:
+        observer = Observer(self._nodes, key)
+        self._observers.add(observer)
         try:
-            if attempt.wait > 0:
-                connection.send_command("LOCK.SESSION")  # Keeps the queue position if this connection closes.
-                connection.read_response()
-                args += ("WAIT", math.ceil(attempt.wait * 1000))
-            connection.send_command(*args)
-            while attempt.wait > 0 and not connection.can_read(1):
-                if time.monotonic() > attempt.replaced + _STEP_TIME:
-                    raise redis.TimeoutError("the node did not reply")
-            return connection.read_response()
-        except BaseException as error:
-            if not REPEATABLE.match(str(error)):
-                connection.disconnect()  # The next request must not receive this one's reply.
-            raise
+            yield observer
         finally:
-            pool.release(connection)
-
-
-def _log_in(connection: Any) -> None:
-    connection.on_connect()
-    if not connection.client_name:
-        with suppress(redis.ResponseError):  # The user may lack the permission.
-            name = re.sub("[^!-~]", "_", f"{socket.gethostname()}:{os.getpid()}")
-            connection.send_command("CLIENT", "SETNAME", name)
-            connection.read_response()
+            observer.requester.stop()
+            self._observers.discard(observer)

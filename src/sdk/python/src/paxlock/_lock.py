@@ -3,64 +3,100 @@
 from __future__ import annotations
 
 import asyncio
-import itertools
-import math
-import queue
-import random
+import os
 import threading
 import time
 import uuid
-from collections.abc import Callable, Sequence
+from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
 from concurrent import futures
-from contextlib import suppress
-from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from contextlib import asynccontextmanager, contextmanager, suppress
+from typing import Any
 
 import redis
 
-from ._errors import BAD_CERTIFICATE, REPEATABLE, LockLost, NotAcquired, Unavailable, is_node_failure
+from ._errors import LockLost, NotAcquired, Unavailable
+from ._nodes import Nodes
+from ._requester import REQUEST_TIME, Requester, log
 from ._threads import in_thread
 
-if TYPE_CHECKING:
-    from ._client import Paxlock
-
-_ACQUIRE_TIME = 10  # Added to the wait. Outlasts a failover or a slow name lookup.
 _RELEASE_TIME = 5
 _WITHDRAW_TIME = 0.1  # After an error, a slower withdrawal continues in the background.
-_LISTED = 10  # With many waiters, parsing longer lists of the queue would delay renewals.
-_LONGEST_WAIT = 24 * 3600  # A longer wait takes several requests.
-
-
-@dataclass
-class Attempt:
-    node: int
-    wait: float = 0
-    is_retry: bool = False
-    sent: float = field(default_factory=time.monotonic)
-    replaced: float = math.inf  # When the next attempt started or the request ended.
+_GONE = "the lock was broken or has expired"
 
 
 class Lock:
-    """Send `token` with every write. The event `lost` is set when the lock is lost."""
+    """A held lock, permit or leadership. Send `token` with every write. The event `lost` is set when it is lost.
 
-    def __init__(self, client: Paxlock, key: str) -> None:
-        self.key = key
+    `tokens` has the token of each key. `key` and `token` are those of the first.
+    """
+
+    def __init__(
+        self, nodes: Nodes, ttl: float, keys: str | Iterable[str], options: Sequence[Any], candidate: str | None = None
+    ) -> None:
+        is_several = isinstance(keys, Iterable) and not isinstance(keys, (str, bytes, bytearray, memoryview))
+        self._keys: list[Any] = list(dict.fromkeys(keys)) if is_several else [keys]
+        if not self._keys:
+            raise ValueError("pass at least one key")
+        self.key: str = self._keys[0]
         self.token = 0
+        self.tokens: dict[str, int] = {}
         self.lost = threading.Event()
-        self._client = client
-        self._owner = uuid.uuid4().hex
-        self._ttl_ms = round(client._ttl * 1000)
-        self._number = 0
+        self._name = ", ".join(map(str, self._keys))
+        # Observers in every language remove this suffix from a candidate's name.
+        self._owner = ("" if candidate is None else f"{candidate}:") + uuid.uuid4().hex
+        self._requester = Requester(nodes, self.key, self._owner)
+        self._ttl, self._ttl_ms, self._options = ttl, round(ttl * 1000), options
         self._deadline = 0.0
         self._mutex = threading.RLock()
         self._ended = threading.Event()
         self._reason = ""
-        self._wake: Callable[[], None] = lambda: None  # Makes the current request notice `_ended`.
+        self._is_logged = threading.Lock()
 
     def check(self) -> None:
         """Raises LockLost unless the lock is held. Call it before a step that cannot be undone."""
         if not self._is_held():
-            raise LockLost(f"{self.key}: {self._reason}")
+            raise LockLost(f"{self._name}: {self._reason}")
+
+    @contextmanager
+    def _hold(self, wait: float) -> Iterator[Lock]:
+        pid = os.getpid()
+        self._acquire(wait)
+        try:
+            in_thread(self._watch_deadline)
+            yield self
+        finally:
+            if os.getpid() == pid:  # A forked child must not release its parent's lock.
+                self._release()
+        if self.lost.is_set():
+            self.check()
+
+    @asynccontextmanager
+    async def _hold_async(self, wait: float) -> AsyncIterator[Lock]:
+        await self._acquire_async(wait)
+        task: Any = asyncio.current_task()
+        is_inside, interrupted, is_own_cancellation = True, False, False
+
+        def interrupt(_: object) -> None:
+            nonlocal interrupted
+            interrupted = is_inside and task.cancel()
+
+        try:
+            watch = asyncio.wrap_future(in_thread(self._watch_deadline))
+            watch.add_done_callback(interrupt)
+            try:
+                yield self
+            finally:
+                is_inside = False
+                watch.cancel()
+                # Before Python 3.11, a task does not count its cancellations.
+                is_own_cancellation = interrupted and not (hasattr(task, "uncancel") and task.uncancel())
+        except asyncio.CancelledError:
+            if not is_own_cancellation:
+                raise
+        finally:
+            await asyncio.wrap_future(in_thread(self._release, must_run=True))
+        if self.lost.is_set():
+            self.check()
 
     def _is_held(self) -> bool:
         if time.monotonic() >= self._deadline:
@@ -70,38 +106,43 @@ class Lock:
 
     def _end(self, reason: str, is_loss: bool = True) -> None:
         with self._mutex:
-            if not self._ended.is_set():
-                self._reason = reason
-                self._ended.set()
-                if is_loss:
-                    self.lost.set()
-                self._wake()
+            if self._ended.is_set():
+                return
+            self._reason = reason
+            self._ended.set()
+            self._requester.stop()
+            if is_loss:
+                self.lost.set()
+
+    def _log_loss(self) -> None:
+        """Never runs in the thread that reports the loss to asyncio, which a slow log handler would delay."""
+        if self.lost.is_set() and self._is_logged.acquire(blocking=False):
+            log.warning("lost the lock %r: %s", self._name, self._reason)
 
     def _acquire(self, wait: float) -> None:
         if not wait >= 0:
             raise ValueError("wait must be 0 or more")
         end = time.monotonic() + wait
-        limit = end + _ACQUIRE_TIME
+        limit = end + REQUEST_TIME
         try:
             while True:
-                reply, sent, _ = self._send(limit, "LOCK.ACQUIRE", self._ttl_ms, wait_until=end)
-                if reply is not None:
-                    self._accept(reply, sent)
+                if self._request(limit, end):
                     # The grant may have happened at any time during the wait.
-                    is_fresh = self._deadline - time.monotonic() > self._client._ttl * 2 / 3
+                    is_fresh = self._deadline - time.monotonic() > self._ttl * 2 / 3
                     while not is_fresh and self._renew(limit):
                         is_fresh = self._deadline > time.monotonic()  # A reply can outlast its lease.
                     if is_fresh:
                         in_thread(self._keep_renewing)
                         return
+                    if len(self._keys) > 1:  # Waiting with some of the keys could cause a deadlock.
+                        self._withdraw(limit, is_cleanup=False)
                 if time.monotonic() >= end:
-                    raise NotAcquired(f"{self.key} was not free within {wait} s")
+                    raise NotAcquired(f"{self._name} was not free within {wait} s")
         except BaseException as error:
             self._end("the request was withdrawn", is_loss=False)
             is_refused = isinstance(error, NotAcquired)
-            if self._number > 1 or not is_refused:  # Only a single refused attempt leaves no doubt.
-                limit = time.monotonic() + _RELEASE_TIME
-                withdrawal = in_thread(self._send, limit, "LOCK.RELEASE", "WITHDRAW", must_run=True)
+            if self._requester.number > 1 or not is_refused:  # Only a single refused attempt leaves no doubt.
+                withdrawal = in_thread(self._withdraw, time.monotonic() + _RELEASE_TIME, must_run=True)
                 futures.wait([withdrawal], _RELEASE_TIME if is_refused else _WITHDRAW_TIME)
             raise
 
@@ -120,23 +161,38 @@ class Lock:
                 await asyncio.wait_for(asyncio.wrap_future(in_thread(undo)), _WITHDRAW_TIME)
             raise
 
-    def _accept(self, reply: Sequence[Any], sent: float) -> None:
-        self.token = int(reply[0])
-        self._deadline = sent + (reply[1] * 0.99 - 2) / 1000  # Allows for drift and rounding.
+    def _request(self, limit: float, end: float) -> bool:
+        keys = self._keys
+        head = ["LOCK.ACQUIREALL", len(keys)] if len(keys) > 1 else ["LOCK.ACQUIRE"]
+        command = [*head, *keys, self._owner, self._ttl_ms, *self._options]
+        [grant], attempt = self._requester.send(limit, command, wait_until=end)
+        if grant is None:
+            return False
+        tokens = [token for _, token in grant[0]] if len(keys) > 1 else [grant[0]]
+        self.token, self.tokens = int(tokens[0]), dict(zip(keys, map(int, tokens)))
+        self._accept(grant[1], attempt.sent)
+        return True
+
+    def _accept(self, remaining_ms: int, sent: float) -> None:
+        self._deadline = sent + (remaining_ms * 0.99 - 2) / 1000  # Allows for drift and rounding.
 
     def _renew(self, limit: float) -> bool:
-        reply, sent, _ = self._send(limit, "LOCK.RENEW", self._ttl_ms, "TOKEN", self.token)
-        if reply is not None:
-            self._accept(reply, sent)
-        return reply is not None
+        commands = (["LOCK.RENEW", key, self._owner, self._ttl_ms, "TOKEN", self.tokens[key]] for key in self._keys)
+        replies, attempt = self._requester.send(limit, *commands)
+        if None in replies:
+            return False
+        self._accept(min(reply[1] for reply in replies), attempt.sent)
+        return True
 
     def _keep_renewing(self) -> None:
         try:
-            while not self._ended.wait(self._deadline - time.monotonic() - self._client._ttl * 2 / 3):
+            while not self._ended.wait(self._deadline - time.monotonic() - self._ttl * 2 / 3):
                 if self._is_held() and not self._renew(self._deadline):
-                    self._end("the lock was broken or has expired")
+                    self._end(_GONE)
         except Exception as error:
             self._end(f"the renewal failed: {error}")
+        if not self._is_held():
+            self._log_loss()
 
     def _watch_deadline(self) -> None:
         while self._is_held():
@@ -147,96 +203,15 @@ class Lock:
         self._end("the lock was released", is_loss=False)
         with suppress(Unavailable):  # The lease then expires.
             limit = time.monotonic() + _RELEASE_TIME
-            reply, _, retried = self._send(limit, "LOCK.RELEASE", "TOKEN", self.token)
-            if was_held and reply == 0 and not retried:
-                self._reason = "the lock was broken or has expired"
+            commands = (["LOCK.RELEASE", key, self._owner, "TOKEN", self.tokens[key]] for key in self._keys)
+            replies, attempt = self._requester.send(limit, *commands, is_cleanup=True)
+            if was_held and 0 in replies and not attempt.is_retry:
+                self._reason = _GONE
                 self.lost.set()
-            if reply == 0:  # A late attempt may have acquired the lock again, with another token.
-                self._send(limit, "LOCK.RELEASE", "WITHDRAW")
+            if 0 in replies:  # A late attempt may have acquired the lock again, with another token.
+                self._withdraw(limit)
+        self._log_loss()
 
-    def _send(self, limit: float, command: str, *rest: Any, wait_until: float = -math.inf) -> tuple[Any, float, bool]:
-        """Returns the first reply to any attempt, that attempt's send time, and whether it was a retry.
-
-        An attempt that fails or is silent starts another at the next node. A silent one may still succeed.
-        """
-        client, nodes = self._client, len(self._client._pools)
-        # Redlock ports, which do not share their locks, reject IDs with this prefix.
-        args = [command, self.key, self._owner, *rest, "SEQ", ("failover/" if nodes > 1 else "") + self._owner]
-        # An event is an attempt with its result, or with a report from `_probe`.
-        events: queue.SimpleQueue[tuple[Any, futures.Future[Any] | str]] = queue.SimpleQueue()
-        self._wake = lambda: events.put((None, "ended"))
-
-        def start(node: int) -> Attempt:
-            new = Attempt(node, min(wait_until - time.monotonic(), _LONGEST_WAIT), started > 0)
-            with self._mutex:
-                number = self._number = self._number + 1
-            call = in_thread(client._call, new, *args, number, must_run=new.wait <= 0)
-            call.add_done_callback(lambda _: events.put((new, call)))
-            if new.wait > 0:
-                in_thread(self._probe, new, call, lambda report: events.put((new, report)))
-            return new
-
-        latest, leave_node, due, patience = Attempt(client._current), False, -math.inf, 0.0
-        started = unanswered = 0
-        untrusted: set[int] = set()
-        error: BaseException | None = None
-        try:
-            while (now := time.monotonic()) < limit and (command == "LOCK.RELEASE" or not self._ended.is_set()):
-                if now >= due and events.empty():
-                    latest.replaced, node = now, latest.node
-                    if leave_node:  # The idle connections to this node are probably broken too.
-                        client._pools[node].disconnect(inuse_connections=False)
-                        node = client._current = (node + 1) % nodes
-                    latest, leave_node = start(node), True
-                    patience = client._patience * (2 ** (unanswered // nodes) + (0.5 if latest.wait > 0 else 0))
-                    due, started, unanswered = now + patience, started + 1, unanswered + 1
-                try:
-                    attempt, result = events.get(timeout=max(min(due, limit) - now, 0))
-                except queue.Empty:
-                    continue
-                now = time.monotonic()
-                if isinstance(result, str):
-                    if attempt is latest and now < latest.replaced:
-                        due, leave_node = (now + patience, True) if result == "queued" else (now, False)
-                    continue
-                unanswered -= 1
-                if (failure := result.exception()) is None:
-                    if result.result() is None and attempt is not latest and now < wait_until:
-                        continue  # A later attempt has taken over the queue position.
-                    client._current = attempt.node
-                    return result.result(), attempt.sent, attempt.is_retry
-                error = failure
-                if not is_node_failure(error) and not REPEATABLE.match(str(error)):
-                    raise error
-                if self.token == 0 and BAD_CERTIFICATE.search(str(error)):  # A holder keeps trying.
-                    untrusted.add(attempt.node)
-                    if len(untrusted) == nodes:
-                        break
-                if attempt is latest:
-                    latest.replaced, leave_node = now, is_node_failure(error)
-                    due = now + random.uniform(0, min(0.02 * started, 0.25))
-        finally:
-            latest.replaced = time.monotonic()
-        raise Unavailable(f"{command} {self.key}: {error or 'no reply'}") from error
-
-    def _probe(self, attempt: Attempt, call: futures.Future[Any], report: Callable[[str], None]) -> None:
-        """Confirms a wait until it is in doubt. A frozen node and a dropped connection cause no error."""
-        client = self._client
-        for count in itertools.count(1):
-            is_done = futures.wait([call], client._patience / 2).done
-            if is_done or time.monotonic() >= min(attempt.replaced, attempt.sent + attempt.wait):
-                return
-            is_unknown = False
-            try:
-                if count % 5 == 0:
-                    waiters = client._call(Attempt(attempt.node), "LOCK.QUEUE", self.key, "COUNT", _LISTED)
-                    is_unknown = self._owner not in str(waiters)
-                    if is_unknown and len(waiters) < _LISTED:
-                        return
-                elif client._call(Attempt(attempt.node), "LOCK.TOKEN", self.key, "OWNER", self._owner):
-                    return
-            except redis.RedisError as error:
-                if is_node_failure(error):
-                    return
-                is_unknown = True
-            report("repeat" if is_unknown and time.monotonic() > attempt.sent + 60 else "queued")
+    def _withdraw(self, limit: float, is_cleanup: bool = True) -> None:
+        commands = (["LOCK.RELEASE", key, self._owner, "WITHDRAW"] for key in self._keys)
+        self._requester.send(limit, *commands, is_cleanup=is_cleanup)
