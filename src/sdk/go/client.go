@@ -1,6 +1,8 @@
-// Package paxlock provides fair, renewed, exclusive locks with fencing tokens, for the Paxlock lock server.
+// Package paxlock provides fair, renewed locks, semaphores and leader election with fencing tokens, for the Paxlock
+// lock server.
 //
-// Create one [Client] per process with [New], and take locks with [Client.Acquire].
+// Create one [Client] per process with [New], and take locks with [Client.Acquire], [Client.AcquireWith] or
+// [Client.Campaign]. Retries and losses are logged to [log/slog.Default].
 package paxlock
 
 import (
@@ -27,7 +29,8 @@ type Client struct {
 	close         context.CancelFunc
 }
 
-// New returns a client whose locks have a lease of ttl. It connects on the first request.
+// New returns a client whose locks have a lease of ttl. Pass an agent's URL, or one for each node.
+// It connects on the first request.
 func New(ttl time.Duration, urls ...string) (*Client, error) {
 	return NewWithOptions(ttl, func(*redis.Options) {}, urls...)
 }
@@ -72,7 +75,7 @@ func NewWithOptions(ttl time.Duration, configure func(*redis.Options), urls ...s
 	return c, nil
 }
 
-// Close closes the connections. Release all locks first.
+// Close ends the observers and closes the connections. Release all locks first.
 func (c *Client) Close() {
 	c.close()
 	for _, node := range c.nodes {

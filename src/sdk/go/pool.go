@@ -40,10 +40,11 @@ func (p *pool) clear() {
 	}
 }
 
-// call sends one command. It gives up stepTime after ctx is done.
-func (c *Client) call(ctx context.Context, node *pool, args ...any) *redis.Cmd {
+// call sends the commands as one pipeline, and returns their replies or the first error, which may be redis.Nil.
+// It gives up stepTime after ctx is done.
+func (c *Client) call(ctx context.Context, node *pool, commands ...[]any) ([]any, error) {
 	if c.open.Err() != nil {
-		return redis.NewCmdResult(nil, redis.ErrClosed)
+		return nil, redis.ErrClosed
 	}
 	connection := node.take()
 	if connection == nil {
@@ -53,14 +54,25 @@ func (c *Client) call(ctx context.Context, node *pool, args ...any) *redis.Cmd {
 	defer abort()
 	defer context.AfterFunc(ctx, func() { sleep(running, stepTime); abort() })()
 	keepOpen := context.AfterFunc(running, func() { connection.Close() })
-	cmd := connection.Do(running, args...)
-	if running.Err() != nil {
-		return redis.NewCmdResult(nil, os.ErrDeadlineExceeded)
+	pipeline := connection.Pipeline()
+	for _, command := range commands {
+		pipeline.Do(running, command...)
 	}
-	if !isNodeFailure(cmd.Err()) && keepOpen() {
+	results, err := pipeline.Exec(running)
+	if c.open.Err() != nil {
+		return nil, redis.ErrClosed
+	}
+	if running.Err() != nil {
+		return nil, os.ErrDeadlineExceeded
+	}
+	if !isNodeFailure(err) && keepOpen() {
 		if node.put(connection); c.open.Err() != nil {
 			node.clear()
 		}
 	}
-	return cmd
+	values := make([]any, len(results))
+	for index, result := range results {
+		values[index] = result.(*redis.Cmd).Val()
+	}
+	return values, err
 }
