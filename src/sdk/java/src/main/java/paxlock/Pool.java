@@ -8,6 +8,7 @@ import java.net.InetAddress;
 import java.net.Socket;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.List;
 import java.util.Objects;
 import java.util.concurrent.BlockingDeque;
 import java.util.concurrent.CompletableFuture;
@@ -39,7 +40,7 @@ final class Pool {
     }
   }
 
-  private final HostAndPort address;
+  final HostAndPort address;
   final JedisClientConfig config;
   private final BlockingDeque<Link> idle = new LinkedBlockingDeque<>(16);
   private volatile boolean closed;
@@ -49,8 +50,11 @@ final class Pool {
     this.config = config;
   }
 
-  /** Sends one command. {@code waiting} is null unless the command waits in the queue. */
-  Object call(CommandArguments args, Attempt waiting) {
+  /**
+   * Sends the commands as one pipeline, and returns their replies or throws the first error. {@code
+   * waiting} is null unless a single command waits in the queue.
+   */
+  List<Object> call(List<CommandArguments> commands, Attempt waiting) {
     if (closed) throw new JedisException("the client is closed");
     Link link = Objects.requireNonNullElseGet(idle.pollFirst(), this::connect);
     var keepOpen = new CompletableFuture<Boolean>();
@@ -66,11 +70,13 @@ final class Pool {
             .thenRun(() -> keepOpen.completeOnTimeout(false, STEP_TIME, TimeUnit.MILLISECONDS));
         // A session keeps the queue position if this connection closes.
         link.connection.executeCommand(arguments("LOCK.SESSION"));
-        args.add("WAIT").add(waiting.waitTime());
+        commands.get(0).add("WAIT").add(waiting.waitTime());
       }
-      Object reply = link.connection.executeCommand(args);
+      for (var command : commands) link.connection.sendCommand(command);
+      List<Object> replies = link.connection.getMany(commands.size());
+      for (Object reply : replies) if (reply instanceof JedisDataException error) throw error;
       keepOpen.complete(true);
-      return reply;
+      return replies;
     } catch (RuntimeException error) {
       keepOpen.complete(isRepeatable(error));
       throw error;

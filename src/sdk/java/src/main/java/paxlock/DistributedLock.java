@@ -1,0 +1,181 @@
+package paxlock;
+
+import static paxlock.Threads.uninterruptibly;
+
+import java.time.Duration;
+import java.time.temporal.ChronoUnit;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicLong;
+import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.Lock;
+
+/**
+ * A fair, reentrant lock across processes, which belongs to the thread that locks it. All objects
+ * of one client for one key share their hold counts. Create it with {@link Paxlock#reentrantLock}
+ * or {@link Paxlock#readWriteLock}.
+ *
+ * <p>The lock can be lost while it is held. Re-entering it then throws {@link
+ * Paxlock.LockLostException}. So does each {@link #unlock}, which still counts, so the thread can
+ * lock again after the last one. {@code tryLock} never overtakes a waiter, and throws {@link
+ * Paxlock.UnavailableException} if no node replies. Conditions are not supported.
+ */
+public final class DistributedLock implements Lock {
+  /** One thread's holds of one key. They share one hold at the server. */
+  static final class Holds {
+    private Acquisition acquisition;
+    private int reads, writes;
+  }
+
+  private static final Duration FOREVER = ChronoUnit.FOREVER.getDuration();
+  // Makes an unlock happen-before the next lock in this process, which the network does not.
+  private static final AtomicLong HANDOVERS = new AtomicLong();
+
+  private final Paxlock client;
+  private final String key;
+  private final boolean isShared;
+  private final LockRequest request;
+
+  DistributedLock(Paxlock client, String key, boolean isShared) {
+    this.client = client;
+    this.key = key;
+    this.isShared = isShared;
+    request = isShared ? client.request(key).shared() : client.request(key);
+  }
+
+  @Override
+  public void lock() {
+    rejectUpgrade();
+    if (!reenter()) enter(uninterruptibly(() -> request.send("", FOREVER)));
+  }
+
+  @Override
+  public void lockInterruptibly() throws InterruptedException {
+    if (Thread.interrupted()) throw new InterruptedException();
+    rejectUpgrade();
+    if (!reenter()) enter(request.send("", FOREVER));
+  }
+
+  @Override
+  public boolean tryLock() {
+    if (isUpgrade()) return false;
+    return reenter() || enter(uninterruptibly(() -> attempt(Duration.ZERO)));
+  }
+
+  @Override
+  public boolean tryLock(long time, TimeUnit unit) throws InterruptedException {
+    if (Thread.interrupted()) throw new InterruptedException();
+    if (isUpgrade()) return false;
+    return reenter() || enter(attempt(Duration.ofNanos(unit.toNanos(time))));
+  }
+
+  @Override
+  public void unlock() {
+    Holds holds = requireHolds();
+    count(holds, -1);
+    HANDOVERS.incrementAndGet();
+    if (holds.reads == 0 && holds.writes == 0) {
+      client.holds.get().remove(key);
+      holds.acquisition.release();
+      return;
+    }
+    if (!isShared && holds.writes == 0) holds.acquisition.downgrade();
+    holds.acquisition.check();
+  }
+
+  @Override
+  public Condition newCondition() {
+    throw new UnsupportedOperationException("a distributed lock has no conditions");
+  }
+
+  /**
+   * Counts the current thread's holds, even after a loss.
+   *
+   * @return how often the thread must call {@link #unlock}
+   */
+  public int getHoldCount() {
+    Holds holds = holds();
+    return holds == null ? 0 : isShared ? holds.reads : holds.writes;
+  }
+
+  /**
+   * Returns the current thread's fencing token. Send it with every write.
+   *
+   * @return the same token for all nested holds
+   * @throws IllegalMonitorStateException if the thread has not locked this lock
+   */
+  public long token() {
+    return requireHolds().acquisition.token();
+  }
+
+  /**
+   * Throws unless the current thread holds the lock. Call it before a step that cannot be undone.
+   *
+   * @throws Paxlock.LockLostException if the lock was lost
+   * @throws IllegalMonitorStateException if the thread has not locked this lock
+   */
+  public void check() {
+    requireHolds().acquisition.check();
+  }
+
+  /**
+   * Runs {@code action} on another thread if the current thread loses the lock before its last
+   * {@link #unlock}.
+   *
+   * @param action should stop the work that needs the lock
+   * @throws IllegalMonitorStateException if the thread has not locked this lock
+   */
+  public void onLost(Runnable action) {
+    requireHolds().acquisition.onLost(action);
+  }
+
+  private Holds holds() {
+    return client.holds.get().get(key);
+  }
+
+  private Holds requireHolds() {
+    if (getHoldCount() > 0) return holds();
+    throw new IllegalMonitorStateException("this thread has not locked " + key);
+  }
+
+  private boolean isUpgrade() {
+    return !isShared && holds() != null && holds().writes == 0;
+  }
+
+  private void rejectUpgrade() {
+    if (isUpgrade()) {
+      throw new IllegalMonitorStateException("unlock the read lock of " + key + " before writing");
+    }
+  }
+
+  private boolean reenter() {
+    Holds holds = holds();
+    if (holds == null) return false;
+    holds.acquisition.check();
+    count(holds, 1);
+    return true;
+  }
+
+  /** Returns null if the lock did not become free in time. */
+  private Acquisition attempt(Duration wait) throws InterruptedException {
+    try {
+      return request.send("", wait);
+    } catch (Paxlock.NotAcquiredException error) {
+      return null;
+    }
+  }
+
+  private boolean enter(Acquisition acquisition) {
+    if (acquisition == null) return false;
+    HANDOVERS.get();
+    var holds = new Holds();
+    holds.acquisition = acquisition;
+    count(holds, 1);
+    client.holds.get().put(key, holds);
+    return true;
+  }
+
+  private void count(Holds holds, int change) {
+    if (isShared) holds.reads = Math.addExact(holds.reads, change);
+    else holds.writes = Math.addExact(holds.writes, change);
+  }
+}
