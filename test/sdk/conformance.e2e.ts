@@ -4,14 +4,16 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { taken } from "../support/moves.ts";
-import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
-import { withPaxlock, type Paxlock } from "../support/paxlock-process.ts";
+import { withPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
 import { until } from "../support/until.ts";
 import { connectionScenes } from "./connection-scenes.ts";
 import type { Job } from "./driver.ts";
+import { failoverScenes } from "./failover-scenes.ts";
+import { kindScenes } from "./kind-scenes.ts";
+import { scenesOfEachKind, withEachKind, type KindScene } from "./kinds.ts";
 import { output, TOOLCHAINS } from "./projects.ts";
 import { withRelay } from "./relay.ts";
 import {
@@ -20,55 +22,12 @@ import {
   programsOf,
   sharedStage,
   takeTurns,
+  untilLogged,
   untilQueued,
   urlOf,
   WAIT_MS,
   withDrivers,
 } from "./stage.ts";
-
-/**
- * Each language holds one lock and waits for all of them, at the leader. Holds and queue positions must outlast the fault
- * by a full lease. `fault` receives the nodes in the order in which the clients try them.
- */
-async function survives(
-  fault: (nodes: readonly Paxlock[], cluster: PaxlockCluster) => unknown,
-): Promise<void> {
-  await withPaxlockCluster({ args: ["--session-grace", "3s"] }, async (cluster) => {
-    const leader = await cluster.leader();
-    const ids = [leader, ...cluster.ids.filter((id) => id !== leader)];
-    const nodes = ids.map((id) => cluster.node(id));
-    const urls = nodes.map(({ port }) => urlOf(port));
-    await withDrivers(urls.toReversed(), async (drivers, observer) => {
-      const clients = drivers.map((driver) => driver.client(LEASE_MS.faults, urls));
-      const ownersOf = async (key: string) => (await observer.queue(key)).map(({ owner }) => owner);
-      const queues = await Promise.all(
-        clients.map(async (acquire, index) => {
-          const key = `lock-${index}`;
-          const jobs = [acquire(key)];
-          await jobs[0]?.token();
-          for (const wait of clients) {
-            jobs.push(wait(key, WAIT_MS));
-            await untilQueued(observer, key, jobs.length - 1);
-          }
-          // A ticket needs no connection, so it overtakes any waiter that loses its position.
-          const connection = await cluster.node(leader).client();
-          await taken(connection, "LOCK.ACQUIRE", key, "last", WAIT_MS, "ASYNC", "CLAIM", WAIT_MS);
-          return { key, jobs, order: await ownersOf(key) };
-        }),
-      );
-
-      await fault(nodes, cluster);
-      await sleep(LEASE_MS.faults);
-
-      for (const { key, order } of queues) assert.equal(await ownersOf(key), order, key);
-      await Promise.all(queues.map(async ({ jobs }) => takeTurns(jobs)));
-      for (const { key } of queues) {
-        assert.is((await observer.info(key))?.holders[0]?.owner, "last");
-        assert.equal(await observer.queue(key), []);
-      }
-    });
-  });
-}
 
 suite(
   "sdk/conformance",
@@ -94,36 +53,33 @@ suite(
       });
     });
 
-    test("holders and waiters survive a leader kill", async () => {
-      await survives(async ([leader]) => leader?.kill());
-    });
-
-    test("holders and waiters survive a rolling restart", async () => {
-      await survives(async (nodes, cluster) => {
-        for (const node of nodes) {
-          await node.restart();
-          await cluster.untilWell();
-        }
-      });
-    });
-
-    test("holders and waiters leave a frozen node", async () => {
-      await survives(([leader]) => leader?.signal("SIGSTOP"));
-    });
+    kindScenes(test);
+    failoverScenes(test);
 
     test("the first check after a pause longer than the lease fails", async () => {
-      await inEachLanguage(async ({ driver, key, urls, observer }) => {
-        const holder = driver.client(LEASE_MS.short, urls)(key);
-        const token = await holder.token();
+      await inEachLanguage(async (scene) => {
+        const { driver, urls, observer } = scene;
+        const holds = await Promise.all(
+          scenesOfEachKind(scene).map(async ({ key, client, rival }) => {
+            const holder = client(LEASE_MS.short, urls)(key);
+            return { key, rival, holder, token: await holder.token() };
+          }),
+        );
         driver.signal("SIGSTOP");
-        const next = await observer.acquire(key, { waitMs: WAIT_MS });
-        const checked = holder.check();
+        const rivals = await Promise.all(
+          holds.map(async ({ rival }) => rival({ waitMs: WAIT_MS })),
+        );
+        const checks = Promise.all(holds.map(async ({ holder }) => holder.check()));
         driver.signal("SIGCONT");
 
-        assert.is(await checked, "lost", key);
-        await holder.until("notified");
-        assert.is(await holder.end(), "lost", key);
-        assert.ok(next.token > token && (await observer.check(key, next.token)), key);
+        const checked = await checks;
+        for (const [index, { key, holder, token }] of holds.entries()) {
+          assert.is(checked[index], "lost", key);
+          await holder.until("notified");
+          assert.is(await holder.end(), "lost", key);
+          const next = rivals[index]?.token ?? 0n;
+          assert.ok(next > token && (await observer.check(key, next)), key);
+        }
       });
     });
 
@@ -204,15 +160,26 @@ with paxlock.Paxlock([sys.argv[1]], ttl=60).lock("k"):
       });
     });
 
-    const scene = sharedStage(test, "libraries");
+    test("Java's locks follow the contracts of Lock and ReadWriteLock", async () => {
+      const { java } = await programsOf("libraries");
+      assert.ok(java);
+      await withPaxlock({}, async ({ port }) => {
+        const args = [...java.args.slice(0, -1), "Contracts.java", String(port)];
+        assert.is(await output({ ...java, args }), "done\n");
+      });
+    });
 
-    scene(
+    const scene = sharedStage(test, "libraries");
+    const sceneOfEachKind = (title: string, play: (scene: KindScene) => Promise<unknown>): void =>
+      scene(title, withEachKind(play));
+
+    sceneOfEachKind(
       "a request that is given up or cancelled is withdrawn",
-      async ({ driver, key, node, urls, observer }) => {
-        await observer.acquire(key);
+      async ({ driver, client, rival, key, node, urls, observer }) => {
+        await rival();
         await withRelay(node.port, async (relay) => {
           relay.withholds = /LOCK\.ACQUIRE/i;
-          const job = driver.client(LEASE_MS.faults, [relay.url])(key);
+          const job = client(LEASE_MS.faults, [relay.url])(key);
           assert.is(await job.until("ended"), "unavailable", key);
           await until(`${key} withdraws`, async () =>
             Promise.resolve(relay.forwarded.includes("WITHDRAW") || null),
@@ -222,18 +189,18 @@ with paxlock.Paxlock([sys.argv[1]], ttl=60).lock("k"):
         });
         // One Python thread cannot cancel another.
         if (driver.language === "python") return;
-        const waiter = driver.client(LEASE_MS.long, urls)(key, WAIT_MS);
+        const waiter = client(LEASE_MS.long, urls)(key, WAIT_MS);
         await untilQueued(observer, key, 1);
         assert.is(await waiter.end("cancel"), "cancelled", key);
         await untilQueued(observer, key, 0);
       },
     );
 
-    scene(
+    sceneOfEachKind(
       "a holder that cannot renew stops before the next grant, even if its own grant arrived late",
-      async ({ driver, key, node, observer }) => {
+      async ({ client, rival, key, node }) => {
         await withRelay(node.port, async (relay) => {
-          const acquire = driver.client(LEASE_MS.faults, [relay.url]);
+          const acquire = client(LEASE_MS.manual, [relay.url]);
           await takeTurns([acquire(key)]);
           relay.withholds = /LOCK\.RENEW|SUBSCRIBE/i;
           relay.replyDelayMs = 400;
@@ -241,7 +208,7 @@ with paxlock.Paxlock([sys.argv[1]], ttl=60).lock("k"):
           await holder.token();
           relay.replyDelayMs = 0;
           const unchecked = acquire(`${key}-unchecked`);
-          await observer.acquire(key, { waitMs: WAIT_MS });
+          await rival({ waitMs: WAIT_MS });
 
           assert.is(await holder.check(), "lost", key);
           await unchecked.until("notified");
@@ -249,17 +216,17 @@ with paxlock.Paxlock([sys.argv[1]], ttl=60).lock("k"):
       },
     );
 
-    scene(
+    sceneOfEachKind(
       "a lock is not handed to the program if the reply to its first renewal has outlasted the lease",
-      async ({ driver, key, node, observer }) => {
+      async ({ client, rival, key, node, observer }) => {
         await withRelay(node.port, async (relay) => {
-          const first = await observer.acquire(key);
-          const job = driver.client(LEASE_MS.short, [relay.url])(key, WAIT_MS);
+          const first = await rival();
+          const job = client(LEASE_MS.short, [relay.url])(key, WAIT_MS);
           await untilQueued(observer, key, 1);
           await sleep(LEASE_MS.short / 3);
           const resume = relay.stallAfter(/LOCK\.RENEW/i);
           await first.release();
-          const rival = await observer.acquire(key, { waitMs: WAIT_MS });
+          const next = await rival({ waitMs: WAIT_MS });
           resume();
 
           await until(
@@ -271,37 +238,39 @@ with paxlock.Paxlock([sys.argv[1]], ttl=60).lock("k"):
               0,
           );
           assert.equal(job.seen("granted"), [], key);
-          await rival.release();
+          await next.release();
         });
       },
     );
 
-    scene(
+    sceneOfEachKind(
       "an attempt that arrives after the release does not take the lock again",
-      async ({ driver, key, node, urls }) => {
+      async ({ client, key, node, urls }) => {
         await withRelay(node.port, async (relay) => {
           relay.withholds = /LOCK\.ACQUIRE/i;
-          await takeTurns([driver.client(LEASE_MS.long, [relay.url, ...urls])(key)]);
+          await takeTurns([client(LEASE_MS.long, [relay.url, ...urls])(key)]);
 
-          const [late] = relay.withheld;
-          assert.ok(late, key);
+          const late = await until(`${key} sends its attempt`, () => relay.withheld[0] ?? null);
           const reply = await (await node.client()).call(...late);
           assert.ok(reply instanceof RespError && reply.message.startsWith("STALE"), key);
         });
       },
     );
 
-    scene(
+    sceneOfEachKind(
       "the release also frees a grant that a late attempt has received after a break",
-      async ({ driver, key, node, observer }) => {
+      async ({ driver, client, key, node, observer }) => {
         await withRelay(node.port, async (slow) => {
           await withRelay(node.port, async (late) => {
             const resume = slow.stallAfter(/LOCK\.ACQUIRE/i);
             late.withholds = /LOCK\.ACQUIRE/i;
-            const holder = driver.client(LEASE_MS.long, [slow.url, late.url])(key);
+            const holder = client(LEASE_MS.long, [slow.url, late.url])(key);
             const attempt = await until(`${key} tries again`, async () =>
               Promise.resolve(late.withheld[0] ?? null),
             );
+            await until(`${key} is granted`, async () => observer.info(key));
+            // On a busy machine, a third attempt would make the second one stale.
+            slow.withholds = /LOCK\.ACQUIRE/i;
             resume();
             assert.is(await observer.break(key, { token: await holder.token() }), 1, key);
             const reply = await (await node.client()).call(...attempt);
@@ -320,18 +289,19 @@ with paxlock.Paxlock([sys.argv[1]], ttl=60).lock("k"):
       },
     );
 
-    scene(
-      "a break is reported to the holder, at the latest by its release",
-      async ({ driver, key, urls, observer }) => {
-        const holder = driver.client(LEASE_MS.short, urls)(key);
+    sceneOfEachKind(
+      "a break is logged and reported to the holder, at the latest by its release",
+      async ({ driver, client, key, urls, observer }) => {
+        const holder = client(LEASE_MS.short, urls)(key);
         const token = await holder.token();
-        const next = driver.client(LEASE_MS.long, urls)(key, WAIT_MS);
         assert.is(await observer.break(key, { token }), 1, key);
+        const next = client(LEASE_MS.long, urls)(key, WAIT_MS);
 
         await holder.until("notified");
         assert.equal([await holder.check(), await holder.end()], ["lost", "lost"], key);
         assert.is(await observer.break(key, { token: await next.token() }), 1, key);
         assert.is(await next.end(), "lost", key);
+        await untilLogged(driver, `lost the lock.*${key}`, 2);
       },
     );
 
@@ -356,5 +326,5 @@ with paxlock.Paxlock([sys.argv[1]], ttl=60).lock("k"):
 
     connectionScenes(test, "libraries");
   },
-  { timeoutMs: 600_000, needs: TOOLCHAINS },
+  { timeoutMs: 600_000, needs: [...TOOLCHAINS, "openssl"] },
 );

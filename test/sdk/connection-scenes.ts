@@ -5,11 +5,13 @@ import * as assert from "uvu/assert";
 import { taken } from "../support/moves.ts";
 import type { Test } from "../support/suite.ts";
 import { untilWith } from "../support/until.ts";
+import { withEachKind, type KindScene } from "./kinds.ts";
 import { withRelay, type Relay } from "./relay.ts";
 import {
   LEASE_MS,
   sharedStage,
   takeTurns,
+  untilLogged,
   untilQueued,
   WAIT_MS,
   type Clients,
@@ -30,10 +32,10 @@ const until = untilWith({ limitMs: 30_000, everyMs: 50 });
 
 type Play = (scene: Scene, relay: Relay) => Promise<void>;
 
-function droppedWaiter(resetsNode: boolean): Play {
-  return async ({ driver, key, observer }, relay) => {
-    const first = await observer.acquire(key);
-    const waiter = driver.client(LEASE_MS.long, [relay.url])(key, WAIT_MS);
+function droppedWaiter(resetsNode: boolean): (scene: KindScene, relay: Relay) => Promise<void> {
+  return async ({ client, rival, key, observer }, relay) => {
+    const first = await rival();
+    const waiter = client(LEASE_MS.long, [relay.url])(key, WAIT_MS);
     await untilQueued(observer, key, 1);
     const [queued] = await observer.queue(key);
     assert.ok(relay.drop(/\bWAIT\b/, resetsNode) > 0, key);
@@ -108,10 +110,16 @@ export function connectionScenes(test: Test, clients: Clients): void {
     },
   );
 
-  throughRelays(
+  scene(
     "a waiter whose connection is dropped gets the grant that it missed, or queues again",
-    droppedWaiter(false),
-    droppedWaiter(true),
+    async (stage) =>
+      Promise.all(
+        [false, true].map(async (resetsNode) =>
+          withEachKind(async (each) =>
+            withRelay(each.node.port, async (relay) => droppedWaiter(resetsNode)(each, relay)),
+          )({ ...stage, key: `${stage.key}-${resetsNode}` }),
+        ),
+      ),
   );
 
   throughRelays(
@@ -147,7 +155,7 @@ export function connectionScenes(test: Test, clients: Clients): void {
   );
 
   throughRelays(
-    "temporary errors are retried, and a permanent error is reported without a retry",
+    "temporary errors are retried with one warning, and a permanent error is reported without a retry",
     async ({ driver, key }, relay) => {
       const acquire = driver.client(LEASE_MS.long, [relay.url]);
       const codes = ["TRYAGAIN", "CLUSTERDOWN", "UNKNOWN", "MISCONF", "LOADING", "STALE"];
@@ -158,6 +166,7 @@ export function connectionScenes(test: Test, clients: Clients): void {
       ];
       await takeTurns([acquire(key, WAIT_MS)]);
       assert.equal(relay.errors, [], key);
+      await untilLogged(driver, `retrying.*${key}.*127.0.0.1.*not now`, 1);
 
       relay.errors = ["LIMIT the lease is too long"];
       assert.match(await acquire(key, WAIT_MS).until("ended"), "the lease is too long", key);

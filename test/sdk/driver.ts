@@ -5,10 +5,14 @@
  * |---|---|
  * | `tls CA [CERTIFICATE]` | |
  * | `client NAME TTL-MS URL...` | |
- * | `acquire JOB CLIENT KEY WAIT-MS` | `JOB granted TOKEN` and, after a loss, `JOB notified`; or `JOB failed MESSAGE` and `JOB ended ERROR` |
+ * | `acquire JOB CLIENT KEY[,KEY...] WAIT-MS [TERM=VALUE...]` | `JOB granted TOKEN...` and, after a loss, `JOB notified`; or `JOB failed MESSAGE` and `JOB ended ERROR` |
  * | `check JOB` | `JOB checked held` or `JOB checked lost` |
  * | `release JOB` | `JOB ended released` or `JOB ended lost` |
+ * | `observe JOB CLIENT KEY` | `JOB leader CANDIDATE TOKEN DATA` or `JOB leader none`, for each change |
+ * | `priorities JOB CLIENT KEY` | `JOB ended done` |
  * | `cancel JOB` | `JOB ended cancelled` |
+ *
+ * {@link Terms} lists the terms. A campaign's wait may be `Infinity`.
  *
  * `tls` applies to later clients. Its arguments are paths without the endings `.pem`, `.key` and `.p12`.
  */
@@ -21,6 +25,26 @@ import { until } from "../support/until.ts";
 const EVENT_LIMIT_MS = 30_000;
 /** A program under load prints megabytes. */
 const SHOWN_MAX = 5_000;
+
+/** Selects the kind of lock. */
+export interface Terms {
+  readonly shared?: true;
+  readonly permits?: number;
+  readonly limit?: number;
+  readonly priority?: number;
+  /** Makes the request a campaign. */
+  readonly candidate?: string;
+  readonly data?: string;
+  /** Makes Java take a `java.util.concurrent.locks.Lock` twice. */
+  readonly reentrant?: true;
+}
+
+/** Calling it starts an acquisition. */
+export interface DriverClient {
+  (keys: string | readonly string[], waitMs?: number, terms?: Terms): Job;
+  observe(key: string): Job;
+  enablePriorities(key: string): Job;
+}
 
 /** Runs `body` with a driver for each named program, and prints their output if it fails. */
 export async function withPrograms<T>(
@@ -60,15 +84,20 @@ export class Driver {
     this.#child.stdin.on("error", (error) => (this.stderr += error.message));
   }
 
-  /** Creates a client, and returns a function that starts an acquisition with it. */
-  client(ttlMs: number, urls: readonly string[]): (key: string, waitMs?: number) => Job {
+  client(ttlMs: number, urls: readonly string[]): DriverClient {
     const client = `client-${(this.#names += 1)}`;
     this.send(`client ${client} ${ttlMs} ${urls.join(" ")}`);
-    return (key, waitMs = 0) => {
+    const start = (command: string, ...args: readonly unknown[]): Job => {
       const job = `${this.language}-${(this.#names += 1)}`;
-      this.send(`acquire ${job} ${client} ${key} ${waitMs}`);
+      this.send([command, job, client, ...args].join(" "));
       return new Job(this, job);
     };
+    const acquire = (keys: string | readonly string[], waitMs = 0, terms: Terms = {}): Job =>
+      start("acquire", keys, waitMs, ...Object.entries(terms).map((term) => term.join("=")));
+    return Object.assign(acquire, {
+      observe: (key: string) => start("observe", key),
+      enablePriorities: (key: string) => start("priorities", key),
+    });
   }
 
   /** Calls `listener` with each event of a job that has just started, without the delay of polling. */
@@ -90,10 +119,10 @@ export class Driver {
   }
 }
 
-type Event = "granted" | "notified" | "checked" | "failed" | "ended";
+type Event = "granted" | "notified" | "checked" | "leader" | "failed" | "ended";
 type Listener = (event: Event, detail: string) => void;
 
-/** One acquisition, from its request to its release. */
+/** One acquisition, from its request to its release, or one observer. */
 export class Job {
   readonly name: string;
   readonly #driver: Driver;
@@ -127,7 +156,11 @@ export class Job {
   }
 
   async token(): Promise<bigint> {
-    return BigInt(await this.until("granted"));
+    return (await this.tokens())[0] ?? 0n;
+  }
+
+  async tokens(): Promise<bigint[]> {
+    return (await this.until("granted")).split(" ").map(BigInt);
   }
 
   async check(): Promise<string> {

@@ -27,7 +27,7 @@ const EXAMPLES = {
   java: ["Main.java"],
 };
 
-/** Writes the examples of a language to `directory`. `port` replaces the ports of the nodes. */
+/** Writes the examples of a language to `directory`. `port` replaces the ports of the nodes and the agent. */
 export function writeExamples(
   language: keyof typeof EXAMPLES,
   directory: string,
@@ -47,7 +47,7 @@ export function writeExamples(
   );
   for (const { name, text } of examples) {
     if (EXAMPLES[language].includes(name))
-      writeFileSync(join(directory, name), text.replace(/\b63(79|80)\b/g, String(port)));
+      writeFileSync(join(directory, name), text.replace(/\b63(00|79|80)\b/g, String(port)));
   }
 }
 

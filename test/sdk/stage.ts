@@ -167,6 +167,15 @@ export async function untilQueued(observer: Client, key: string, count: number):
   );
 }
 
+/** Waits until a driver has logged exactly `count` matching lines. The TypeScript client and the CLI have no log. */
+export async function untilLogged(driver: Driver, pattern: string, count: number): Promise<void> {
+  if (/^(typescript|cli)/.test(driver.language)) return;
+  await until(
+    `${driver.language} logs ${pattern} ${count} times`,
+    () => driver.stderr.match(new RegExp(pattern, "g"))?.length === count,
+  );
+}
+
 /** Checks that the jobs hold their lock one at a time, in this order and with increasing tokens. */
 export async function takeTurns(jobs: readonly Job[]): Promise<void> {
   let last = 0n;

@@ -3,12 +3,14 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"os"
+	"strconv"
 	"strings"
 	"time"
 
@@ -40,13 +42,53 @@ func outcome(err error, success string) string {
 	return err.Error()
 }
 
-func hold(ctx context.Context, job string, client *paxlock.Client, key, wait string, inbox chan string) error {
-	lock, err := client.Acquire(ctx, key, must(time.ParseDuration(wait+"ms")))
+func acquire(ctx context.Context, client *paxlock.Client, keys []string, waitMs string, pairs []string) (*paxlock.Lock, error) {
+	terms := map[string]string{}
+	for _, pair := range pairs {
+		name, value, _ := strings.Cut(pair, "=")
+		terms[name] = value
+	}
+	number := func(name string) int { return must(strconv.Atoi(cmp.Or(terms[name], "0"))) }
+	wait, _ := time.ParseDuration(waitMs + "ms")
+	if name := terms["candidate"]; name != "" {
+		if waitMs == "0" {
+			wait = time.Nanosecond
+		}
+		return client.Campaign(ctx, keys[0], paxlock.Candidate{Name: name, Data: terms["data"], Wait: wait})
+	}
+	if len(keys) == 1 && len(terms) == 0 {
+		return client.Acquire(ctx, keys[0], wait)
+	}
+	return client.AcquireWith(ctx, paxlock.Options{
+		Wait: wait, Shared: terms["shared"] != "", Permits: number("permits"), Limit: number("limit"), Priority: number("priority"),
+	}, keys...)
+}
+
+func observe(ctx context.Context, job string, client *paxlock.Client, key string) error {
+	for leader, err := range client.Observe(ctx, key) {
+		if err != nil {
+			return err
+		} else if leader == nil {
+			fmt.Println(job, "leader none")
+		} else {
+			fmt.Println(job, "leader", leader.Candidate, leader.Token, leader.Data)
+		}
+	}
+	return nil
+}
+
+func hold(ctx context.Context, job string, client *paxlock.Client, args []string, inbox chan string) error {
+	keys := strings.Split(args[0], ",")
+	lock, err := acquire(ctx, client, keys, args[1], args[2:])
 	if err != nil {
 		fmt.Println(job, "failed", err)
 		return err
 	}
-	fmt.Println(job, "granted", lock.Token)
+	granted := []any{job, "granted", lock.Token}
+	for _, key := range keys[1:len(lock.Tokens)] {
+		granted = append(granted, lock.Tokens[key])
+	}
+	fmt.Println(granted...)
 	context.AfterFunc(lock.Context(), func() {
 		if errors.Is(context.Cause(lock.Context()), paxlock.ErrLost) {
 			fmt.Println(job, "notified")
@@ -76,12 +118,19 @@ func main() {
 			}
 		case "client":
 			clients[name] = must(paxlock.NewWithOptions(must(time.ParseDuration(args[0]+"ms")), configure, args[1:]...))
-		case "acquire":
+		case "acquire", "observe", "priorities":
 			ctx, cancel := context.WithCancel(context.Background())
 			client, inbox := clients[args[0]], make(chan string, 8)
 			inboxes[name], cancels[name] = inbox, cancel
 			go func() {
-				fmt.Println(name, "ended", outcome(hold(ctx, name, client, args[1], args[2], inbox), "released"))
+				switch command {
+				case "acquire":
+					fmt.Println(name, "ended", outcome(hold(ctx, name, client, args[1:], inbox), "released"))
+				case "observe":
+					fmt.Println(name, "ended", outcome(observe(ctx, name, client, args[1]), "done"))
+				default:
+					fmt.Println(name, "ended", outcome(client.EnablePriorities(ctx, args[1]), "done"))
+				}
 			}()
 		case "cancel":
 			cancels[name]()

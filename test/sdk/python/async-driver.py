@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import sys
+from typing import Any
 
-from driver import ERRORS, check, report, tls_options
+from driver import ERRORS, check, enable_priorities, report, report_grant, report_leader, request, tls_options
 from paxlock import Lock, Paxlock
 
 
@@ -14,10 +15,10 @@ async def work(job: str, lock: Lock, inbox: asyncio.Queue[str]) -> None:
         check(job, lock)
 
 
-async def hold(job: str, client: Paxlock, key: str, wait: float, inbox: asyncio.Queue[str]) -> None:
+async def hold(job: str, manager: Any, inbox: asyncio.Queue[str]) -> None:
     try:
-        async with client.async_lock(key, wait=wait) as lock:
-            report(job, f"granted {lock.token}")
+        async with manager as lock:
+            report_grant(job, lock)
             try:
                 await work(job, lock, inbox)
             except asyncio.CancelledError:
@@ -33,6 +34,14 @@ async def hold(job: str, client: Paxlock, key: str, wait: float, inbox: asyncio.
         report(job, f"ended {ERRORS.get(type(error), error)}")
 
 
+async def observe(job: str, client: Paxlock, key: str) -> None:
+    try:
+        async for leader in client.async_observe(key):
+            report_leader(job, leader)
+    except asyncio.CancelledError:
+        report(job, "ended cancelled")
+
+
 async def main() -> None:
     clients: dict[str, Paxlock] = {}
     inboxes: dict[str, asyncio.Queue[str]] = {}
@@ -43,10 +52,14 @@ async def main() -> None:
         if command == "tls":
             options = tls_options(name, *args)
         elif command == "client":
-            clients[name] = Paxlock(args[1:], ttl=int(args[0]) / 1000, **options)
+            clients[name] = Paxlock(args[1] if len(args) == 2 else args[1:], ttl=int(args[0]) / 1000, **options)
         elif command == "acquire":
             inboxes[name] = asyncio.Queue()
-            tasks[name] = asyncio.create_task(hold(name, clients[args[0]], args[1], int(args[2]) / 1000, inboxes[name]))
+            tasks[name] = asyncio.create_task(hold(name, request(clients[args[0]], "async_", *args[1:]), inboxes[name]))
+        elif command == "observe":
+            tasks[name] = asyncio.create_task(observe(name, clients[args[0]], args[1]))
+        elif command == "priorities":
+            tasks[name] = asyncio.create_task(asyncio.to_thread(enable_priorities, name, clients[args[0]], args[1]))
         elif command == "cancel":
             tasks[name].cancel()
         else:

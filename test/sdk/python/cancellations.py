@@ -1,7 +1,11 @@
-"""Cancels contending asyncio tasks in every phase, and checks that the others get the lock one at a time."""
+"""Cancels contending asyncio tasks in every phase, and checks that the others get the lock one at a time.
+
+Observers end with their task or their client, and leave no thread behind.
+"""
 
 import asyncio
 import sys
+import threading
 
 from paxlock import Paxlock
 
@@ -27,12 +31,25 @@ async def cancel_after(delay: float) -> None:
     assert task.cancelled() if was_running else task.result() is None
 
 
+async def observe() -> None:
+    async for _ in locks.async_observe("k"):
+        pass
+
+
 async def main() -> None:
+    cancelled, closed = asyncio.create_task(observe()), asyncio.create_task(observe())
     for step in range(50):
         await cancel_after(step / 5000)
     # The default executor has at most 32 threads.
     await asyncio.gather(*(job for step in range(40) for job in (work(), cancel_after(step / 100))))
     await work()
+    cancelled.cancel()
+    await asyncio.wait([cancelled])
+    assert cancelled.cancelled() and not closed.done()
+    locks.close()
+    await closed
+    while any(thread.name == "paxlock" for thread in threading.enumerate()):
+        await asyncio.sleep(0.05)
     print("done")
 
 

@@ -22,10 +22,16 @@ function outcome(error: unknown): string {
   return String(error);
 }
 
-async function work(job: string, lock: Lock): Promise<void> {
-  console.log(`${job} granted ${lock.token}`);
+async function work(
+  job: string,
+  lock: Pick<Lock, "signal" | "throwIfLost">,
+  tokens: readonly unknown[],
+): Promise<void> {
+  console.log(`${job} granted ${tokens.join(" ")}`);
   lock.signal.addEventListener("abort", () => {
-    if (lock.signal.reason instanceof LockLostError) console.log(`${job} notified`);
+    const { reason } = lock.signal;
+    if (reason instanceof LockLostError && reason.reason !== "resigned")
+      console.log(`${job} notified`);
   });
   for await (const [command] of on(inboxes, job)) {
     if (command !== "check") return;
@@ -38,15 +44,65 @@ async function work(job: string, lock: Lock): Promise<void> {
   }
 }
 
-async function hold(job: string, [name = "", key = "", waitMs]: readonly string[]): Promise<void> {
+interface Task {
+  readonly job: string;
+  readonly client: Client;
+  readonly ttlMs: number;
+  readonly key: string;
+  readonly signal: AbortSignal;
+  readonly args: readonly string[];
+}
+
+async function hold({ job, client, ttlMs, key, signal, args }: Task): Promise<string> {
+  const [waitMs, ...pairs] = args;
+  const terms = new Map(pairs.map((pair) => pair.split("=") as [string, string]));
+  const number = (name: string): number => Number(terms.get(name) ?? 0);
+  const wait = { waitMs: Number(waitMs), signal };
+  const lease = { ttlMs, priority: number("priority") };
+  const candidate = terms.get("candidate");
+  const semaphore = { permits: number("permits"), limit: number("limit") };
+  const mode = terms.has("shared") ? "shared" : terms.has("limit") ? semaphore : "exclusive";
+  const options = { ...lease, ...wait, mode } as const;
+  if (candidate !== undefined) {
+    const election = client.elect(key, { ...lease, candidate, data: terms.get("data") ?? "" });
+    await election.lead(async (lead) => work(job, lead, [lead.epoch]), wait);
+  } else if (key.includes(",")) {
+    await client.withLocks(key.split(","), options, async (set) =>
+      work(job, set, [...set.tokens.values()]),
+    );
+  } else await client.withLock(key, options, async (lock) => work(job, lock, [lock.token]));
+  return "released";
+}
+
+async function observe({ job, client, key, signal }: Task): Promise<string> {
+  for await (const leader of client.elect(key, { candidate: job }).observe({ signal }))
+    console.log(
+      job,
+      "leader",
+      leader ? `${leader.candidate} ${leader.epoch} ${leader.data}` : "none",
+    );
+  return "done";
+}
+
+async function enablePriorities({ client, key }: Task): Promise<string> {
+  await client.setOptions(key, { policy: "priority" });
+  return "done";
+}
+
+function start(
+  job: string,
+  [name = "", key = "", ...args]: readonly string[],
+  run: (task: Task) => Promise<string>,
+): void {
   const found = clients.get(name);
   if (found === undefined) throw new Error(`there is no client ${name}`);
   const cancellation = new AbortController();
   cancellations.set(job, cancellation);
-  const options = { ttlMs: found.ttlMs, waitMs: Number(waitMs), signal: cancellation.signal };
-  const held = found.client.withLock(key, options, async (lock) => work(job, lock));
-  await held.catch((error: unknown) => console.log(`${job} failed ${String(error)}`));
-  console.log(`${job} ended ${await held.then(() => "released", outcome)}`);
+  run({ ...found, job, key, args, signal: cancellation.signal }).then(
+    (result) => console.log(`${job} ended ${result}`),
+    (error: unknown) =>
+      console.log(`${job} failed ${String(error)}\n${job} ended ${outcome(error)}`),
+  );
 }
 
 for await (const line of createInterface({ input: process.stdin })) {
@@ -65,7 +121,9 @@ for await (const line of createInterface({ input: process.stdin })) {
       ...security,
     });
     clients.set(name, { client, ttlMs: Number(args[0]) });
-  } else if (command === "acquire") void hold(name, args);
+  } else if (command === "acquire") start(name, args, hold);
+  else if (command === "observe") start(name, args, observe);
+  else if (command === "priorities") start(name, args, enablePriorities);
   else if (command === "cancel") cancellations.get(name)?.abort("cancelled");
   else inboxes.emit(name, command);
 }

@@ -1,0 +1,257 @@
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+import static java.util.concurrent.TimeUnit.MINUTES;
+
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Objects;
+import java.util.concurrent.Callable;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.FutureTask;
+import java.util.concurrent.locks.Lock;
+import java.util.concurrent.locks.ReadWriteLock;
+import paxlock.Paxlock;
+import paxlock.Paxlock.LockLostException;
+import redis.clients.jedis.Jedis;
+import redis.clients.jedis.util.SafeEncoder;
+
+/** Checks the contracts of java.util.concurrent.locks against the node at the given port. */
+public final class Contracts {
+  private interface Step {
+    void run() throws Exception;
+  }
+
+  private record Other<T>(Thread thread, FutureTask<T> result) {
+    T get() throws Exception {
+      return result.get(1, MINUTES);
+    }
+  }
+
+  private static final Duration LEASE = Duration.ofSeconds(6);
+  private static int port;
+  private static Paxlock locks;
+  private static int counter;
+
+  public static void main(String[] args) throws Exception {
+    port = Integer.parseInt(args[0]);
+    locks = new Paxlock(LEASE, "redis://127.0.0.1:" + port);
+    List<Step> steps = List.of(
+        Contracts::reentry, Contracts::exclusion, Contracts::interruption, Contracts::uninterruptedLock,
+        Contracts::readers, Contracts::downgrade, Contracts::upgrade, Contracts::loss, Contracts::lossBeforeDowngrade);
+    var running = new ArrayList<Other<?>>();
+    for (Step step : steps) running.add(start(() -> { step.run(); return null; }));
+    for (var each : running) each.get();
+    System.out.println("done");
+  }
+
+  /** Holds belong to a thread, whichever object it uses. */
+  private static void reentry() throws Exception {
+    var lock = locks.reentrantLock("reentry");
+    fails(IllegalMonitorStateException.class, lock::unlock);
+    fails(UnsupportedOperationException.class, lock::newCondition);
+    lock.lock();
+    long token = lock.token();
+    equal(locks.reentrantLock("reentry").tryLock(), true);
+    equal(List.of(lock.getHoldCount(), lock.token()), List.of(2, token));
+    start(() -> {
+      fails(IllegalMonitorStateException.class, lock::unlock);
+      fails(IllegalMonitorStateException.class, lock::token);
+      equal(lock.tryLock(100, MILLISECONDS), false);
+      equal(lock.tryLock(-1, MILLISECONDS), false);
+      return null;
+    }).get();
+    lock.unlock();
+    equal(isFree(lock), false);
+    lock.unlock();
+    equal(isFree(lock), true);
+    fails(IllegalMonitorStateException.class, lock::unlock);
+  }
+
+  private static void exclusion() throws Exception {
+    Lock lock = locks.reentrantLock("exclusion");
+    var workers = new ArrayList<Other<?>>();
+    for (int index = 0; index < 4; index++) {
+      workers.add(start(() -> {
+        for (int round = 0; round < 10; round++) {
+          lock.lock();
+          int seen = counter;
+          Thread.sleep(1);
+          counter = seen + 1;
+          lock.unlock();
+        }
+        return null;
+      }));
+    }
+    for (var worker : workers) worker.get();
+    equal(counter, 40);
+  }
+
+  private static void interruption() throws Exception {
+    var lock = locks.reentrantLock("interruption");
+    // Neither lock, tryLock nor unlock notices or clears the status.
+    Thread.currentThread().interrupt();
+    equal(lock.tryLock(), true);
+    lock.unlock();
+    lock.lock();
+    equal(Thread.interrupted(), true);
+    for (Step step : List.<Step>of(lock::lockInterruptibly, () -> lock.tryLock(1, MINUTES))) {
+      Thread.currentThread().interrupt();
+      fails(InterruptedException.class, step);
+      equal(List.of(Thread.interrupted(), lock.getHoldCount()), List.of(false, 1));
+      var waiter = start(() -> {
+        fails(InterruptedException.class, step);
+        return List.of(Thread.interrupted(), lock.getHoldCount());
+      });
+      untilQueued("interruption", 1);
+      waiter.thread.interrupt();
+      equal(waiter.get(), List.of(false, 0));
+      untilQueued("interruption", 0);
+    }
+    lock.unlock();
+  }
+
+  /** An interrupted lock() keeps its position. */
+  private static void uninterruptedLock() throws Exception {
+    var lock = locks.reentrantLock("uninterrupted");
+    Callable<Long> turn = () -> {
+      lock.lock();
+      long token = lock.token();
+      lock.unlock();
+      return Thread.interrupted() ? -token : token;
+    };
+    lock.lock();
+    var first = start(turn);
+    untilQueued("uninterrupted", 1);
+    var second = start(turn);
+    untilQueued("uninterrupted", 2);
+    first.thread.interrupt();
+    Thread.sleep(300);
+    lock.unlock();
+    equal(first.get() < 0 && -first.get() < second.get(), true);
+  }
+
+  /** A reader re-enters past a waiting writer, but a new reader queues. */
+  private static void readers() throws Exception {
+    ReadWriteLock lock = locks.readWriteLock("readers");
+    lock.readLock().lock();
+    equal(List.of(isFree(lock.readLock()), isFree(lock.writeLock())), List.of(true, false));
+    var writer = start(() -> turn(lock.writeLock()));
+    untilQueued("readers", 1);
+    equal(isFree(lock.readLock()), false);
+    lock.readLock().lock();
+    fails(IllegalMonitorStateException.class, lock.writeLock()::unlock);
+    lock.readLock().unlock();
+    lock.readLock().unlock();
+    writer.get();
+  }
+
+  private static void downgrade() throws Exception {
+    var lock = locks.readWriteLock("downgrade");
+    lock.writeLock().lock();
+    long token = lock.writeLock().token();
+    // A writer that has also read stays the writer.
+    turn(lock.readLock());
+    lock.readLock().lock();
+    turn(lock.writeLock());
+    equal(isFree(lock.readLock()), false);
+    var reader = start(() -> turn(lock.readLock()));
+    untilQueued("downgrade", 1);
+    var writer = start(() -> turn(lock.writeLock()));
+    untilQueued("downgrade", 2);
+
+    lock.writeLock().unlock();
+    reader.get();
+    Thread.sleep(LEASE.toMillis());
+    lock.readLock().check();
+    equal(List.of(lock.readLock().token(), call("LOCK.CHECK", "downgrade", "" + token)), List.of(token, 1L));
+    equal(writer.result.isDone(), false);
+    lock.readLock().unlock();
+    writer.get();
+  }
+
+  private static void upgrade() throws Exception {
+    var lock = locks.readWriteLock("upgrade");
+    lock.readLock().lock();
+    fails(IllegalMonitorStateException.class, lock.writeLock()::lock);
+    fails(IllegalMonitorStateException.class, lock.writeLock()::lockInterruptibly);
+    equal(lock.writeLock().tryLock() || lock.writeLock().tryLock(10, MINUTES), false);
+    lock.readLock().unlock();
+    equal(isFree(lock.writeLock()), true);
+  }
+
+  /** Each unlock after a loss throws but counts, and leaves the next holder alone. */
+  private static void loss() throws Exception {
+    var lock = locks.reentrantLock("loss");
+    var lost = new CountDownLatch(1);
+    lock.lock();
+    lock.lock();
+    lock.onLost(lost::countDown);
+    call("LOCK.BREAK", "loss");
+    try (var next = locks.acquire("loss", Duration.ZERO)) {
+      lost.await();
+      for (Step step : List.<Step>of(lock::check, lock::lock, lock::tryLock, lock::unlock, lock::unlock))
+        fails(LockLostException.class, step);
+      fails(IllegalMonitorStateException.class, lock::unlock);
+      equal(call("LOCK.CHECK", "loss", "" + next.token()), 1L);
+    }
+    turn(lock);
+  }
+
+  /** A downgrade must not turn into a new acquisition. */
+  private static void lossBeforeDowngrade() throws Exception {
+    var lock = locks.readWriteLock("broken");
+    lock.writeLock().lock();
+    lock.readLock().lock();
+    call("LOCK.BREAK", "broken");
+    fails(LockLostException.class, lock.writeLock()::unlock);
+    equal(isFree(lock.writeLock()), true);
+    fails(LockLostException.class, lock.readLock()::unlock);
+  }
+
+  private static Object turn(Lock lock) {
+    lock.lock();
+    lock.unlock();
+    return null;
+  }
+
+  /** Asks on another thread. */
+  private static boolean isFree(Lock lock) throws Exception {
+    return start(() -> {
+      if (!lock.tryLock()) return false;
+      lock.unlock();
+      return true;
+    }).get();
+  }
+
+  private static <T> Other<T> start(Callable<T> task) {
+    var result = new FutureTask<>(task);
+    var thread = new Thread(result);
+    thread.setDaemon(true);
+    thread.start();
+    return new Other<>(thread, result);
+  }
+
+  private static Object call(String command, String... args) {
+    try (var jedis = new Jedis("127.0.0.1", port, 60_000)) {
+      return jedis.sendCommand(() -> SafeEncoder.encode(command), args);
+    }
+  }
+
+  private static void untilQueued(String key, int count) throws InterruptedException {
+    while (((List<?>) call("LOCK.QUEUE", key)).size() != count) Thread.sleep(25);
+  }
+
+  private static void equal(Object actual, Object expected) {
+    if (!Objects.equals(actual, expected)) throw new AssertionError(actual + " instead of " + expected);
+  }
+
+  private static void fails(Class<? extends Exception> expected, Step step) {
+    try {
+      step.run();
+    } catch (Exception error) {
+      if (expected.isInstance(error)) return;
+      throw new AssertionError("expected " + expected, error);
+    }
+    throw new AssertionError("expected " + expected);
+  }
+}
