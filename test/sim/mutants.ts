@@ -1923,7 +1923,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "server/streams/stream-progress.ts",
     find: "return this.#keptThrough;",
     replace: "return 0;",
-    known: "mutant-12",
+    known: "mutant-7",
     runs: 200,
     flags: AGENTS,
   },
@@ -1990,7 +1990,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "agent/stream.ts",
     find: "this.#isResumable = frame.isResumable;",
     replace: "",
-    known: "mutant-42",
+    known: "mutant-6",
     runs: 200,
     flags: AGENTS,
   },
@@ -2007,7 +2007,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/receipts/named-waits.ts",
     find: "if (attempt <= found.wait.attempt)",
     replace: "if (false)",
-    known: "moving-69",
+    known: "mutant-4",
     flags: AGENTS,
   },
   {
@@ -2023,7 +2023,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "router/wait-undo.ts",
     find: "{ prepare, done }",
     replace: "{ done }",
-    known: "moving-92",
+    known: "mutant-12",
     flags: ["--agents=rolling"],
   },
   {
@@ -2063,7 +2063,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "server/streams/stream-progress.ts",
     find: "return this.#hasHistory && this.#tiedAt !== offset;",
     replace: "return false;",
-    known: "mutant-16",
+    known: "mutant-2",
     flags: DELAYS,
   },
   {
@@ -2087,7 +2087,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "agent/stream.ts",
     find: "this.#answered >= this.#tiedThrough && ",
     replace: "",
-    known: "mutant-6",
+    known: "mutant-8",
     flags: DELAYS,
   },
   {
@@ -2137,7 +2137,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "agent/stream.ts",
     find: "link.fullAtMs = link.heardAtMs;",
     replace: "link.fullAtMs = link.heardAtMs; this.#resentThrough = this.#answered;",
-    flags: ["--agents=full", "--reads=quorum"],
+    scenario: { file: "agent/room.test.ts", title: "a resent command stays resent" },
   },
   {
     title: "a moved stream forgets its refused SELECT",
