@@ -279,8 +279,14 @@ export class Stream implements ConnectionStream {
 
   /** Sends the earlier replies before a login runs, because the stream overflows only if the agent has them. */
   #flushFirst(args: readonly string[], connection: Connection): void {
-    connection.holdBack(() => this.dispatch(args));
+    let isHeld = true;
+    connection.holdBack(() => {
+      isHeld = false;
+      this.dispatch(args);
+    });
     this.#host.scheduler.defer(() => {
+      // A second release would start a later command that is held for another reason.
+      if (!isHeld) return;
       connection.flush();
       connection.release();
     });
