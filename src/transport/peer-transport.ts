@@ -43,7 +43,7 @@ import { Link } from "./link.ts";
 import type { PeerListener } from "./listener.ts";
 import type { Lookup } from "./lookup.ts";
 import { fixedLookup, sharedLookup } from "./lookup.ts";
-import type { PeerHost } from "./peer.ts";
+import type { DialTarget, PeerHost } from "./peer.ts";
 import { Peer } from "./peer.ts";
 import { PeerList } from "./peer-list.ts";
 import { probeResult } from "./probe.ts";
@@ -551,19 +551,17 @@ export class PeerTransport implements Transport {
             checked(address === peer.address ? refusal : harmless(refusal, this.#self.node));
           });
         const options = { self: this.#identity(), expected: peer.id, address, handshakeMs, check };
-        if (source !== "remembered") return this.#dial(options, done);
-        const lookup = fixedLookup(peer.ip ?? "");
-        return this.#dial({ ...options, address: peer.address ?? address }, done, lookup);
+        return this.#dial({ ...options, ...peer.targetOf({ address, source }) }, done);
       },
       ended: (route, outcome) => this.#called(peer, route, outcome),
     };
   }
 
   #dial(
-    options: Omit<DialOptions, "tls" | "lookup">,
+    options: Omit<DialOptions, "tls" | "lookup"> & DialTarget,
     done: (outcome: DialOutcome) => void,
-    lookup = this.#lookup,
   ): Dial {
+    const lookup = options.ip === undefined ? this.#lookup : fixedLookup(options.ip);
     const tls = this.#gate?.material() ?? null;
     return new Dial({ ...options, tls, lookup }, done);
   }
@@ -573,8 +571,8 @@ export class PeerTransport implements Transport {
       this.#linked(peer, outcome, route.address);
       return;
     }
-    // Any other process may have this IP address by now.
-    if (route.source === "remembered") return route.dialSoon();
+    // Any other process may have this IP address by now, so only a verdict counts.
+    if (route.source === "remembered") return this.#notLinked(peer, route, outcome);
     const isMemberAddress = this.#isMemberAddress(peer.id, route);
     logDial(this.#problems, { peer, route, outcome, isMemberAddress }, this.#timing.quietMs);
     if (peer.address === null) {
@@ -592,6 +590,10 @@ export class PeerTransport implements Transport {
     const code = outcome.kind === "refused-there" ? outcome.code : "";
     if (code === "removed" && route.source !== "configured") this.#removedBy.add(peer.id);
     if (code === "split") this.#seceded.add(peer.id);
+    this.#notLinked(peer, route, outcome);
+  }
+
+  #notLinked(peer: Peer, route: Route, outcome: DialOutcome): void {
     if (peer.link === null) route.dialSoon();
     const answer = answerOf(outcome);
     if (this.#believes(peer.id, route.address, answer)) this.#options.onAnswer?.(peer.id, answer);
@@ -620,7 +622,7 @@ export class PeerTransport implements Transport {
 
   /** `done` is not called once the transport is closed. */
   #probe(
-    options: Pick<DialOptions, "expected" | "address" | "check" | "nudges">,
+    options: Pick<DialOptions, "expected" | "check" | "nudges"> & DialTarget,
     done: (outcome: DialOutcome) => void,
   ): void {
     if (this.#closing !== null) return;
@@ -639,8 +641,12 @@ export class PeerTransport implements Transport {
    */
   async #askForVerdict(hasMoved: boolean): Promise<void> {
     const self = this.#self.node;
-    const listed = [...this.#peers.values()].flatMap(({ id, routes }) =>
-      routes.map(({ address }) => ({ id, address })),
+    const listed = [...this.#peers.values()].flatMap((peer) =>
+      peer.allRoutes.map((route) => ({
+        id: peer.id,
+        address: route.address,
+        target: peer.targetOf(route),
+      })),
     );
     const configured = (this.#options.configured ?? []).filter(
       ({ id, address }) =>
@@ -652,9 +658,13 @@ export class PeerTransport implements Transport {
     const targets = [...former, ...listed, ...configured];
     const nodes = new Set(targets.map(({ id }) => id));
     this.#admission.askFirst(nodes);
-    const probe = ({ id: node, address }: PeerAddress): Promise<Probed> =>
+    const probe = ({
+      id: node,
+      address,
+      target,
+    }: PeerAddress & { target?: DialTarget }): Promise<Probed> =>
       new Promise((resolve) => {
-        const options = { expected: node, address, check: this.#admission.judge };
+        const options = { expected: node, address, ...target, check: this.#admission.judge };
         this.#probe(options, (outcome) => resolve({ node, address, outcome }));
       });
     const probeAll = (): Promise<Probed[]> => Promise.all(targets.map(probe));

@@ -6,6 +6,13 @@ import type { Link } from "./link.ts";
 import type { RouteHost, RouteSource } from "./route.ts";
 import { isDialable, needsDns, Route } from "./route.ts";
 
+export interface DialTarget {
+  /** TLS verifies its host name. */
+  readonly address: string;
+  /** Replaces the lookup of that name. */
+  readonly ip?: string;
+}
+
 export interface PeerHost {
   /** This node's own address in the member list. */
   ownAddress(): string;
@@ -25,7 +32,7 @@ export class Peer {
   routes: Route[] = [];
   /** The peer's IP address on the last link, which may have been before this node's restart. */
   ip: string | undefined = undefined;
-  /** Leads to that IP address, in case DNS has an older one. Its failures mean nothing, so it is not among `routes`. */
+  /** Leads to that IP address, in case DNS has an older one. A stranger may answer there, so it is not among `routes`. */
   #remembered: Route | null = null;
   /** The first knock of the peer's process since the last link. */
   knock: { readonly session: string; readonly atMs: Millis } | null = null;
@@ -78,6 +85,11 @@ export class Peer {
 
   get allRoutes(): readonly Route[] {
     return this.#remembered === null ? this.routes : [...this.routes, this.#remembered];
+  }
+
+  targetOf({ address, source }: Pick<Route, "address" | "source">): DialTarget {
+    if (source !== "remembered" || this.ip === undefined) return { address };
+    return { address: this.address ?? address, ip: this.ip };
   }
 
   #rememberedAddress(): string | null {

@@ -69,6 +69,28 @@ suite("transport/stale-dns", (test) => {
     }
   });
 
+  test("a rolled-back node without DNS asks for its verdict at the last IP addresses, before it links", async () => {
+    const met = (id: number, more: Partial<FolderStart>): [number, FolderStart] => [
+      id,
+      { incarnation: `folder ${id}`, boot: 1, session: "earlier", ...more },
+    ];
+    const remembered = new Map([2, 3].map((id) => met(id, { boot: 0, ip: "127.0.0.1" })));
+    const options = [
+      { id: 1, identity: { boot: 2, logEnd: 49 }, acquaintances: remembered },
+      { id: 2, acquaintances: new Map([met(1, { logEnd: 40 })]) },
+      { id: 3, acquaintances: new Map([met(1, { logEnd: 50 })]) },
+    ];
+    await withNodes(
+      options.map((each) => ({ ...each, timing, lookup: unknown, announces: true })),
+      async (nodes) => {
+        const [one] = nodes as [TestNode];
+        for (const node of nodes.toReversed()) node.start(nodes.map(named));
+        await until("the verdict", () => one.answers.includes("3 older-state"));
+        assert.equal(one.events, []);
+      },
+    );
+  });
+
   test("three nodes restart one after another, and find each other at their last IP addresses", async () => {
     const stale = new Set<string>();
     const lookup: Lookup = (name, ...rest) =>
