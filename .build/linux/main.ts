@@ -50,8 +50,9 @@ function writeTree(tree: string, runtime: Runtime): void {
   run("npm", ["pkg", "delete", "devDependencies", "scripts"], tree);
   writeFileSync(join(tree, "sbom.cdx.json"), billOfMaterials(tree, runtime));
 
-  // The dependencies' programs would need a Node.js on the PATH, and their dotfiles serve only their developers.
+  // The dependencies' programs would need a Node.js on the PATH, and their dotfiles and shell scripts are not used.
   run("find", ["node_modules", "-name", ".?*", "-prune", "-exec", "rm", "-r", "{}", "+"], tree);
+  run("find", ["node_modules", "-type", "f", "-name", "*.sh", "-delete"], tree);
   run("chmod", ["-R", "a-x,a+X", "node_modules", "dist"], tree);
 }
 
