@@ -54,6 +54,7 @@ suite("cli/agents", (test) => {
 
           await (await cluster.node(3).client()).call("ACL", "SETUSER", USER, "resetpass", ">new");
           await readiness("503 WRONGPASS");
+          assert.is(await get("/livez"), "200 alive\n");
           assert.match(await get("/metrics"), /^paxlock_agent_ready 0$/m);
           assert.match((await at(1, "agents")).stdout, /cannot log in.*WRONGPASS/);
           const redis = new Redis({ port }).on("error", () => undefined);

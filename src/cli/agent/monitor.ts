@@ -1,5 +1,5 @@
 /**
- * Serves `/metrics` and `/readyz` of an agent. It is loaded only with `--metrics-address`, and does without the node's
+ * Serves `/metrics`, `/livez` and `/readyz` of an agent. It is loaded only with `--metrics-address`, and does without the node's
  * HTTP and metrics libraries, which would exceed the agent's memory target.
  */
 import { once } from "node:events";
@@ -68,9 +68,11 @@ export class Monitor {
   async #answer(method: string, url: string): Promise<readonly [status: number, text: string]> {
     const [path] = url.split("?");
     const { agent } = this;
-    if (path !== "/readyz" && path !== "/metrics")
-      return [404, "the agent serves /readyz and /metrics"];
+    if (path !== "/livez" && path !== "/readyz" && path !== "/metrics")
+      return [404, "the agent serves /livez, /readyz and /metrics"];
     if (method !== "GET" && method !== "HEAD") return [405, "use GET"];
+    // A restart closes every connection and cannot repair the cluster, so only a frozen process fails this check.
+    if (path === "/livez") return [200, "alive"];
     if (agent === null) return [503, "the agent is starting or stopping"];
     // Taken first, because the check is a connection itself.
     const { version, node, connections, usableNodes } = agent.selfReport();
