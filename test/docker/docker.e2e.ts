@@ -8,27 +8,18 @@
  */
 // runner: release
 // runner: slow
-import {
-  cpSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { dirname, join } from "node:path";
-import { fileURLToPath } from "node:url";
+import { join } from "node:path";
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
 import type { ClusterView } from "../../src/commands/paxos/cluster-view.ts";
 import { findProgram } from "../support/programs.ts";
 import { suite } from "../support/suite.ts";
 import { untilWith } from "../support/until.ts";
+import { makeContext } from "./build-context.ts";
 import { Engine } from "./engine.ts";
 
-const root = fileURLToPath(new URL("../../", import.meta.url));
 const CLI = "/opt/paxlock/dist/cli/main.js";
 const NODES = ["node1", "node2", "node3"] as const;
 type Service = (typeof NODES)[number] | "agent";
@@ -45,33 +36,6 @@ function container(service: Service): string {
   const id = containers.get(service);
   if (id === undefined) throw new Error(`${service} has not been started`);
   return id;
-}
-
-/** Creates a build context that contains a built checkout and its runtime dependencies. */
-function makeContext(folder: string): string {
-  const context = join(folder, "context");
-  mkdirSync(context);
-  for (const name of ["package.json", "package-lock.json", "docker", "dist"]) {
-    cpSync(join(root, name), join(context, name), { recursive: true });
-  }
-  for (const path of runtimePackages()) {
-    mkdirSync(dirname(join(context, path)), { recursive: true });
-    cpSync(join(root, path), join(context, path), { recursive: true, dereference: true });
-  }
-  return context;
-}
-
-interface LockFile {
-  readonly packages: Readonly<Record<string, { readonly dev?: boolean }>>;
-}
-
-/** Returns the directories of the installed packages, excluding development dependencies. */
-function runtimePackages(): string[] {
-  const text = readFileSync(join(root, "package-lock.json"), "utf8");
-  const { packages } = JSON.parse(text) as LockFile;
-  return Object.entries(packages)
-    .filter(([path, { dev = false }]) => path !== "" && !dev && existsSync(join(root, path)))
-    .map(([path]) => path);
 }
 
 /** Runs redis-cli as if inside a node's container. */

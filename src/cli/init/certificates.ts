@@ -8,7 +8,7 @@ import * as x509 from "@peculiar/x509";
 const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" } as const;
 
 const DAY_MS = 86_400_000;
-const AUTHORITY_DAYS = 3_650;
+export const AUTHORITY_DAYS = 3_650;
 export const NODE_DAYS = 365;
 
 export interface Identity {
@@ -39,6 +39,7 @@ export async function newNodeIdentity(
   authority: Identity,
   name: string,
   hosts: readonly string[],
+  days = NODE_DAYS,
 ): Promise<Identity> {
   const keys = await newKeys();
   const issuer = new x509.X509Certificate(authority.certificate);
@@ -47,7 +48,7 @@ export async function newNodeIdentity(
   const certificate = await x509.X509CertificateGenerator.create({
     subject: `CN=${name}`,
     issuer: issuer.subjectName,
-    ...validity(NODE_DAYS),
+    ...validity(days),
     signingAlgorithm: ALGORITHM,
     publicKey: keys.publicKey,
     signingKey: await webcrypto.subtle.importKey("pkcs8", key, ALGORITHM, false, ["sign"]),

@@ -100,9 +100,11 @@ ${line}
 `;
 }
 
-export function appFiles({ name, password, addresses, ca, agentPort }: Application): Files {
-  const secrets = { ...passwordFiles(name, password), ...(ca !== null && { "ca.pem": ca }) };
-  const configuration = `# The agent of the application ${name}. "paxlock help agent" explains the options.
+export function agentConfiguration(
+  application: Omit<Application, "password" | "ca"> & { readonly hasCa: boolean },
+): string {
+  const { name, addresses, hasCa, agentPort } = application;
+  return withFollowing(`# The agent of the application ${name}. "paxlock help agent" explains the options.
 paths-relative-to config-file
 
 # The application connects to this port on localhost, without TLS or a password.
@@ -110,9 +112,14 @@ port ${agentPort}
 
 # The agent logs in to the cluster for the application.
 address ${addresses.join(",")}
-${ca === null ? "" : "tls-ca-cert-file ca.pem\n"}user ${name}
+${hasCa ? "tls-ca-cert-file ca.pem\n" : ""}user ${name}
 requirepass-file password
-`;
+`);
+}
+
+export function appFiles({ name, password, addresses, ca, agentPort }: Application): Files {
+  const secrets = { ...passwordFiles(name, password), ...(ca !== null && { "ca.pem": ca }) };
+  const configuration = agentConfiguration({ name, addresses, hasCa: ca !== null, agentPort });
   const units = agentUnitFiles(name, agentPort, Object.keys(secrets));
-  return { ...secrets, [AGENT_CONF]: withFollowing(configuration), ...units };
+  return { ...secrets, [AGENT_CONF]: configuration, ...units };
 }

@@ -17,6 +17,7 @@ export async function checkAgents(
   request: Request,
   user: string,
   kept: string,
+  advice = "install the new password there first, or pass --force",
 ): Promise<readonly string[]> {
   const rules = (await passwordRules(request, user)) ?? [];
   if (rules.length <= 1) return [];
@@ -24,8 +25,7 @@ export async function checkAgents(
   for (let attempt = 1; ; attempt += 1) {
     const { obstacle, warnings } = passwordUse(await askAgents(request), user, index);
     if (obstacle === null) return warnings;
-    if (attempt === ATTEMPTS)
-      throw new CommandFailed(`${obstacle}; install the new password there first, or pass --force`);
+    if (attempt === ATTEMPTS) throw new CommandFailed(`${obstacle}; ${advice}`);
     await sleep(PAUSE_MS);
   }
 }

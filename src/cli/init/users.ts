@@ -1,8 +1,10 @@
 /** Reads and changes a cluster's users, for the commands that keep their passwords in generated directories. */
+import { IDENTITY, type IdentityReply } from "../../admin/replies.ts";
 import type { ClientReply } from "../../resp/reply-parser.ts";
 import { withCluster } from "../connection/cluster-client.ts";
 import type { NodeAddress } from "../connection/node-client.ts";
 import { follow } from "../connection/retry.ts";
+import { CommandFailed } from "../output/complain.ts";
 import { passwordRule } from "./client-files.ts";
 import type { Directory } from "./directory.ts";
 
@@ -34,10 +36,25 @@ export async function acceptsPassword(
 
 /** Returns the user's passwords as `#hash` rules, or null if there is no such user. */
 export async function passwordRules(request: Request, user: string): Promise<string[] | null> {
+  const hashes = await userField(request, user, "passwords");
+  return Array.isArray(hashes) ? hashes.map((hash) => `#${String(hash)}`) : null;
+}
+
+/** Returns a field of ACL GETUSER, or null if there is no such user or field. */
+export async function userField(request: Request, user: string, field: string): Promise<unknown> {
   const reply = await request("ACL", "GETUSER", user);
-  if (!Array.isArray(reply)) return null;
-  const hashes: unknown = reply[reply.indexOf("passwords") + 1];
-  return Array.isArray(hashes) ? hashes.map((hash) => `#${String(hash)}`) : [];
+  return Array.isArray(reply) && reply.includes(field) ? reply[reply.indexOf(field) + 1] : null;
+}
+
+/** Returns undefined for a node before 0.14.0. */
+export async function identityOf(request: Request): Promise<IdentityReply | undefined> {
+  try {
+    return IDENTITY.decode(await request("PAXOS.IDENTITY"));
+  } catch (thrown) {
+    if (thrown instanceof CommandFailed && thrown.message.includes("unknown command"))
+      return undefined;
+    throw thrown;
+  }
 }
 
 export function readPassword(directory: Directory, name: string): string {
