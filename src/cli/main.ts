@@ -5,7 +5,8 @@ import { disableMemoryReducer } from "../node/memory-reducer.ts";
 const argv = process.argv.slice(2);
 
 // The reducer must be disabled before the heap grows. The other modules are therefore imported dynamically.
-if (argv[0] === "serve" || argv[0] === "local") disableMemoryReducer();
+const command = argv[0] === "kubernetes" ? argv[1] : argv[0];
+if (command === "serve" || command === "local") disableMemoryReducer();
 
 // Ignore a closed pipe or terminal (`paxlock help serve | head`), because it must not crash a running node.
 for (const stream of [process.stdout, process.stderr]) stream.on("error", () => undefined);

@@ -142,7 +142,7 @@ export const AGENT_COMMAND = {
       name: "metrics-address",
       placeholder: "host:port",
       meaning:
-        "Serves /metrics and /readyz over HTTP, without a login. An empty host means all interfaces.",
+        "Serves /metrics, /livez and /readyz over HTTP, without a login. An empty host means all interfaces.",
       default: "metrics-address in the --config file, or off",
     },
     {
@@ -917,6 +917,13 @@ export const APP_COMMAND = {
     },
     ...NODE_OPTIONS,
   ],
+} as const satisfies OwnCommand;
+
+export const KUBERNETES_COMMAND = {
+  name: "kubernetes",
+  operands: ["ACTION", "SETTINGS"],
+  hasOptionalOperands: true,
+  options: [],
 } as const satisfies OwnCommand;
 
 export const PASSWORD_COMMAND = {

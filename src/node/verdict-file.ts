@@ -12,7 +12,7 @@ import type { Logger } from "./log.ts";
 import { StartError } from "./start-error.ts";
 
 /** The node refuses to start while this file exists, even if a full disk has left it empty. */
-const VERDICT_FILE = "verdict.txt";
+export const VERDICT_FILE = "verdict.txt";
 
 /** All files that prevent a start. Releases before 0.6.0 wrote `emptied.txt` and `duplicate.txt`. */
 const VERDICT_FILES = [VERDICT_FILE, "emptied.txt", "duplicate.txt"];
@@ -39,6 +39,13 @@ export function checkNoVerdict(configuration: Configuration): void {
   throw new StartError(
     "verdict",
     `an earlier start wrote ${path}, so this node cannot start. ${text}`,
+  );
+}
+
+/** True if the directory belongs to a node that was removed from its cluster. */
+export function wasRemoved(directory: string): boolean {
+  return /^node \d+ has been removed from its cluster/.test(
+    readText(join(directory, VERDICT_FILE)),
   );
 }
 

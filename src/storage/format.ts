@@ -55,6 +55,8 @@ export const JOIN_FILE = "join-request";
 /** An operator creates one of these to allow one bootstrap, as `--bootstrap yes` or `--bootstrap restore` would. */
 export const BOOTSTRAP_SIGNAL = "bootstrap.signal";
 export const RESTORE_SIGNAL = "restore.signal";
+/** Begins the name of the subdirectory in which a Kubernetes pod keeps the data of a removed node. */
+export const SET_ASIDE_PREFIX = "removed-";
 /** Files of formats 2 and 3. */
 export const LMDB_FILE = "data.mdb";
 export const LMDB_LOCK_FILE = "lock.mdb";

@@ -1,4 +1,4 @@
-/** The configuration with which `--auto-join` starts a node. `docker/kubernetes.e2e.ts` tests the joining itself. */
+/** The configuration with which `--auto-join` starts a node. `kubernetes/kubelet.ts` tests the joining itself. */
 import * as assert from "uvu/assert";
 import { formatPeers } from "../../src/base/address.ts";
 import { loadConfiguration } from "../../src/config/load.ts";

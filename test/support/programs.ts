@@ -13,6 +13,7 @@ const packages = {
   curl: "curl",
   debootstrap: "debootstrap",
   go: "golang",
+  helm: "kubernetes-helm",
   initdb: "postgresql",
   javac: "default-jdk-headless",
   lintian: "lintian",
@@ -88,8 +89,8 @@ export function missingPrograms(needed: readonly Program[]): string[] {
   return needed
     .filter((program) => findProgram(program) === null)
     .map((program) => {
-      // Debian has neither MongoDB nor Redis 8.8.
-      const isFromConda = program === "mongod" || program === "redis-server-8";
+      // Debian has no Helm, MongoDB or Redis 8.8.
+      const isFromConda = ["helm", "mongod", "redis-server-8"].includes(program);
       const install = isFromConda ? "micromamba create -c conda-forge" : "apt-get install";
       return `${program} is not installed (${install} ${packages[program]})`;
     });

@@ -1,9 +1,11 @@
 /** `paxlock app create`: creates an application's tenant and user, and the directory of its agent. */
 import { realpathSync } from "node:fs";
 import { dirname } from "node:path";
-import { IDENTITY, type IdentityReply } from "../../admin/replies.ts";
+import type { IdentityReply } from "../../admin/replies.ts";
+import { readStatus } from "../../admin/status.ts";
 import { formatEndpoint } from "../../base/address.ts";
 import { addressOf, targetOf } from "../connection/target.ts";
+import { findPodAt } from "../kubernetes/members.ts";
 import { CommandFailed, UsageError, warn } from "../output/complain.ts";
 import { APP_AGENT_PORT, APP_COMMAND, APP_LIMITS, SUGGESTED_AGENT_PORT } from "../own-commands.ts";
 import { loadProcessConfiguration, ownNumber, splitOptions } from "../own-options.ts";
@@ -20,7 +22,7 @@ import {
 } from "./client-files.ts";
 import { ADMIN, CLUSTER_FILE } from "./cluster.ts";
 import { Directory } from "./directory.ts";
-import { acceptsPassword, readPassword, withRequests, type Request } from "./users.ts";
+import { acceptsPassword, identityOf, readPassword, withRequests, type Request } from "./users.ts";
 
 export async function app(argv: readonly string[]): Promise<void> {
   const options = splitOptions(argv, APP_COMMAND);
@@ -75,10 +77,12 @@ export async function app(argv: readonly string[]): Promise<void> {
     );
   };
   let cluster: IdentityReply | undefined;
+  let statefulSet: string | undefined;
   await withRequests(addressOf(options), async (request) => {
     await createUser(request);
     // A new cluster has its identity only after its first write.
     cluster = await identityOf(request);
+    statefulSet = await statefulSetOf(request);
   });
 
   const path = directory.path(files);
@@ -90,6 +94,10 @@ export async function app(argv: readonly string[]): Promise<void> {
     (hasNewIdentity &&
       !(directory.has(script) && directory.read(script).includes(IDENTITY_DIRECTIVE)));
   if (isOutdated) regenerateUnits(directory, name);
+  if (statefulSet !== undefined) {
+    process.stdout.write(kubernetesAdvice(name, statefulSet, directory.shellPath(files)));
+    return;
+  }
   const done = isNew
     ? `Created the application ${name}.`
     : isOutdated
@@ -120,15 +128,19 @@ export async function app(argv: readonly string[]): Promise<void> {
   warnIfMisplaced(directory, files, configuration.configFile);
 }
 
-/** Returns undefined for a node before 0.14.0. */
-async function identityOf(request: Request): Promise<IdentityReply | undefined> {
-  try {
-    return IDENTITY.decode(await request("PAXOS.IDENTITY"));
-  } catch (thrown) {
-    if (thrown instanceof CommandFailed && thrown.message.includes("unknown command"))
-      return undefined;
-    throw thrown;
-  }
+/** Returns undefined unless the nodes are pods. The user may lack the permission for PAXOS.STATUS. */
+async function statefulSetOf(request: Request): Promise<string | undefined> {
+  const status = readStatus(await request("PAXOS.STATUS").catch(() => null));
+  return findPodAt(status?.nodes[0]?.address ?? "")?.set;
+}
+
+function kubernetesAdvice(name: string, statefulSet: string, path: string): string {
+  const prefix = name.toLowerCase().replaceAll("_", "-");
+  return `The cluster has the application ${name}, and runs on Kubernetes. Hand the application over to the Helm chart:
+  kubectl create secret generic ${prefix}-password --from-file=${path}/password
+  helm upgrade RELEASE docker/helm --reuse-values --set apps.${name}.passwordSecret=${prefix}-password
+Its sidecar then uses the Secret ${prefix}-${statefulSet}. The chart can also create an application by itself: see docs/kubernetes.md.
+`;
 }
 
 /** Writes the cluster's identity to the agent's configuration, and returns true if that has changed it. */

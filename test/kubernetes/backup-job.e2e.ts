@@ -2,17 +2,19 @@
 // runner: release
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
+import type { CronJob } from "kubernetes-types/batch/v1.d.ts";
 import * as assert from "uvu/assert";
+import { find, render } from "./chart.ts";
 import { paxlockCommand, withPaxlock } from "../support/paxlock-process.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
-import { backupPod } from "./manifest.ts";
 
 /** Runs `prepare` and then the job. Returns the remaining files, with "new" for the job's backup. */
 async function filesAfter(prepare: string, port: number): Promise<string> {
   const { command, args, env } = paxlockCommand([]);
   const program = [command, ...args].map((word) => `'${word}'`).join(" ");
-  const script = backupPod().spec?.containers[0]?.command?.at(-1) ?? "";
+  const { spec } = find<CronJob>(render({ backup: { enabled: true } }), "CronJob");
+  const script = spec?.jobTemplate.spec?.template.spec?.containers[0]?.command?.at(-1) ?? "";
   const job = `paxlock() { ${program} "$@"; }\n${script.replace("rediss://paxlock:6379", `127.0.0.1:${port}`)}`;
   const steps = `mount -t tmpfs -o size=1m none "$1" && cd "$1" || exit
     fill() { for name; do head -c 256k /dev/zero > "$name"; done; }
@@ -58,5 +60,5 @@ suite(
       });
     });
   },
-  { needs: ["unshare", "mount", "namespaces"], timeoutMs: 90_000 },
+  { needs: ["helm", "unshare", "mount", "namespaces"], timeoutMs: 90_000 },
 );

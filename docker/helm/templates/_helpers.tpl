@@ -1,0 +1,176 @@
+{{- define "paxlock.name" -}}
+{{- $name := .Values.fullnameOverride | default (ternary .Release.Name (printf "%s-paxlock" .Release.Name) (contains "paxlock" .Release.Name)) }}
+{{- if gt (len $name) 40 }}{{ fail (printf "the name %s has more than 40 characters; set fullnameOverride" $name) }}{{ end }}
+{{- $name }}
+{{- end }}
+
+{{- define "paxlock.clusterId" -}}
+{{ .Values.clusterId | default (include "paxlock.name" .) }}
+{{- end }}
+
+{{/* Turns a name of Paxlock into a part of a Kubernetes name. */}}
+{{- define "paxlock.dnsName" -}}
+{{ . | lower | replace "_" "-" }}
+{{- end }}
+
+{{/* Helm would print a large number with an exponent. */}}
+{{- define "paxlock.text" -}}
+{{- if kindIs "bool" . }}{{ ternary "yes" "no" . }}{{ else if kindIs "string" . }}{{ . }}{{ else }}{{ toJson . }}{{ end }}
+{{- end }}
+
+{{- define "paxlock.labels" -}}
+app: {{ include "paxlock.name" . }}
+app.kubernetes.io/name: paxlock
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+{{- end }}
+
+{{/* Takes the context and a suffix for the name. */}}
+{{- define "paxlock.metadata" -}}
+{{- $ := first . -}}
+metadata:
+  name: {{ include "paxlock.name" $ }}{{ last . }}
+  namespace: {{ $.Release.Namespace | quote }}
+  labels: {{- include "paxlock.labels" $ | nindent 4 }}
+{{- end }}
+
+{{/* Annotations for a resource that must last as long as the nodes' volumes. */}}
+{{- define "paxlock.keep" -}}
+{ helm.sh/resource-policy: keep, argocd.argoproj.io/sync-options: "Prune=false,Delete=false" }
+{{- end }}
+
+{{/* A Job runs only once, so its name includes this. Helm keeps the Job of a failed upgrade, hence the revision, which is always 1 in `helm template`. */}}
+{{- define "paxlock.hash" -}}
+{{ list .Values .Chart.Version .Release.Revision | toJson | sha256sum | trunc 10 }}
+{{- end }}
+
+{{- define "paxlock.containerSecurity" -}}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  runAsNonRoot: true
+  capabilities: { drop: [ALL] }
+  seccompProfile: { type: RuntimeDefault }
+{{- end }}
+
+{{- define "paxlock.container" -}}
+image: {{ printf "%s:%s" .Values.image.repository (include "paxlock.text" (.Values.image.tag | default .Chart.AppVersion)) | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+# Shows the reason for an exit in `kubectl describe pod`.
+terminationMessagePolicy: FallbackToLogsOnError
+{{ include "paxlock.containerSecurity" . }}
+{{- end }}
+
+{{- define "paxlock.pod" -}}
+securityContext: {{ toJson .Values.podSecurityContext }}
+# The variables of the Service "paxlock", such as PAXLOCK_PORT, are not options.
+enableServiceLinks: false
+{{- with .Values.image.pullSecrets }}
+imagePullSecrets:
+  {{- range . }}
+  - name: {{ quote . }}
+  {{- end }}
+{{- end }}
+{{- with .Values.nodeSelector }}
+nodeSelector: {{ toJson . }}
+{{- end }}
+{{- with .Values.tolerations }}
+tolerations: {{ toJson . }}
+{{- end }}
+{{- with .Values.priorityClassName }}
+priorityClassName: {{ quote . }}
+{{- end }}
+{{- end }}
+
+{{/* Takes the context and the pods' label. */}}
+{{- define "paxlock.spread" -}}
+{{- $selector := dict "matchLabels" (dict "app" (last .)) | toJson -}}
+topologySpreadConstraints:
+  - topologyKey: kubernetes.io/hostname
+    maxSkew: 1
+    whenUnsatisfiable: DoNotSchedule
+    nodeTaintsPolicy: Honor
+    labelSelector: {{ $selector }}
+  # With DoNotSchedule, a machine without a zone could run no pod.
+  - topologyKey: topology.kubernetes.io/zone
+    maxSkew: 1
+    whenUnsatisfiable: ScheduleAnyway
+    labelSelector: {{ $selector }}
+{{- if (first .).Values.requireSeparateMachines }}
+affinity:
+  podAntiAffinity:
+    requiredDuringSchedulingIgnoredDuringExecution:
+      - topologyKey: kubernetes.io/hostname
+        labelSelector: {{ $selector }}
+{{- end }}
+{{- end }}
+
+{{- define "paxlock.claim" -}}
+accessModes: [ReadWriteOnce]
+{{- with .className }}
+storageClassName: {{ quote . }}
+{{- end }}
+resources:
+  requests: { storage: {{ quote .size }} }
+{{- end }}
+
+{{- define "paxlock.tlsSecret" -}}
+{{- $tls := .Values.tls }}
+{{- if and $tls.secret $tls.issuerRef }}{{ fail "set only one of tls.secret and tls.issuerRef" }}{{ end }}
+{{- if and $tls.caSecret (not (or $tls.secret $tls.issuerRef)) }}{{ fail "tls.caSecret needs tls.secret or tls.issuerRef" }}{{ end }}
+{{- $tls.secret | default (printf "%s-%s" (include "paxlock.name" .) (ternary "tls" "cert-manager" (empty $tls.issuerRef))) }}
+{{- end }}
+
+{{- define "paxlock.caSecret" -}}
+{{ .Values.tls.caSecret | default (include "paxlock.tlsSecret" .) }}
+{{- end }}
+
+{{/* The names in the certificate, as a JSON list. Clients reject a wildcard for a name with two labels. */}}
+{{- define "paxlock.hosts" -}}
+{{- $name := include "paxlock.name" . }}
+{{- $domain := printf "%s.svc" .Release.Namespace }}
+{{- $hosts := list "localhost" $name (printf "%s.%s" $name $domain) (printf "%s-haproxy.%s" $name $domain) (printf "*.%s-nodes.%s" $name $domain) }}
+{{- range until (int (max 9 .Values.replicas)) }}
+{{- $hosts = append $hosts (printf "%s-%d.%s-nodes" $name (add1 .) $name) }}
+{{- end }}
+{{- concat $hosts .Values.tls.extraHosts | toJson }}
+{{- end }}
+
+{{/* The administrator's password and the CAs. A pod waits until the Job has written these keys. */}}
+{{- define "paxlock.loginVolumes" -}}
+- name: password
+  secret: { secretName: {{ include "paxlock.name" . }}, items: [{ key: password, path: password }] }
+- name: ca
+  secret: { secretName: {{ include "paxlock.caSecret" . | quote }}, items: [{ key: ca.crt, path: ca.crt }] }
+{{- end }}
+
+{{- define "paxlock.loginMounts" -}}
+- { name: password, mountPath: /etc/paxlock, readOnly: true }
+- { name: ca, mountPath: /etc/paxlock-tls, readOnly: true }
+{{- end }}
+
+{{- define "paxlock.loginEnv" -}}
+- { name: PAXLOCK_REQUIREPASS_FILE, value: /etc/paxlock/password }
+- { name: PAXLOCK_TLS_CA_CERT_FILE, value: /etc/paxlock-tls/ca.crt }
+{{- end }}
+
+{{/* A ServiceAccount, bound to the Role of the same name. Takes the context and a suffix for the name. */}}
+{{- define "paxlock.account" -}}
+{{- $ := index . 0 }}
+{{- $metadata := include "paxlock.metadata" (list $ (index . 1)) }}
+{{- $name := print (include "paxlock.name" $) (index . 1) -}}
+apiVersion: v1
+kind: ServiceAccount
+{{ $metadata }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+{{ $metadata }}
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }} }
+subjects: [{ kind: ServiceAccount, name: {{ $name }}, namespace: {{ $.Release.Namespace | quote }} }]
+{{- end }}
+
+{{/* Takes the context and a name. The files are symbolic links, which npm does not pack. */}}
+{{- define "paxlock.file" -}}
+{{ (first .).Files.Get (print "files/" (last .)) | required (printf "the chart lacks files/%s; copy it from the directory above the chart" (last .)) }}
+{{- end }}

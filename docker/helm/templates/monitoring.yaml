@@ -1,0 +1,46 @@
+{{- if not .Values.sidecar.secret }}
+{{- $name := include "paxlock.name" . }}
+{{- $monitoring := .Values.monitoring }}
+{{- $metadata := dict "name" $name "namespace" .Release.Namespace "labels" (merge (include "paxlock.labels" . | fromYaml) $monitoring.labels) }}
+{{- if $monitoring.podMonitor }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata: {{ toJson $metadata }}
+spec:
+  selector:
+    matchLabels: { app: {{ $name }} }
+  podMetricsEndpoints:
+    - port: https
+      scheme: https
+      interval: 15s
+      basicAuth:
+        username: { name: prometheus-{{ $name }}, key: username }
+        password: { name: prometheus-{{ $name }}, key: password }
+      tlsConfig:
+        serverName: {{ $name }}
+        ca:
+          secret: { name: prometheus-{{ $name }}, key: ca.pem }
+      relabelings:
+        # The alerts need one job for each cluster, with a name that starts with "paxlock".
+        - { action: replace, targetLabel: job, replacement: paxlock/{{ .Release.Namespace }}/{{ $name }} }
+        # A pod's address changes at each restart.
+        - { action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name] }
+{{- end }}
+{{- if $monitoring.alerts }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata: {{ toJson $metadata }}
+spec: {{- include "paxlock.file" (list . "alerts.yaml") | nindent 2 }}
+{{- end }}
+{{- if $monitoring.dashboard }}
+---
+apiVersion: v1
+kind: ConfigMap
+{{ include "paxlock.metadata" (list . "-dashboard") }}
+    grafana_dashboard: "1"
+data:
+  paxlock.json: {{ include "paxlock.file" (list . "dashboard.json") | quote }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,85 @@
+{{- if not .Values.sidecar.secret }}
+{{- $name := include "paxlock.name" . }}
+{{- $settings := include "paxlock.syncSettings" . | fromYaml }}
+{{- $written := list $name }}
+{{- if $settings.certificates }}{{ $written = concat $written (list $settings.trust.name $settings.certificates.store.name) }}{{ end }}
+{{- $read := list $settings.trust.name }}
+{{- range append $settings.users $settings.admin }}{{ with .source }}{{ $read = append $read .name }}{{ end }}{{ end }}
+{{- $pods := list }}
+{{- range until (int (max 3 .Values.replicas)) }}{{ $pods = append $pods (printf "%s-%d" $name (add1 .)) }}{{ end }}
+{{- /* The Job fills these Secrets. Random values in a template would change each time that it is rendered. */}}
+{{- range $written }}
+apiVersion: v1
+kind: Secret
+{{ include "paxlock.metadata" (list $ (trimPrefix $name .)) }}
+  annotations: {{ include "paxlock.keep" $ }}
+---
+{{- end }}
+{{- range $settings.users }}
+{{- $metadata := dict "name" .secret.name "namespace" .secret.namespace "labels" (include "paxlock.labels" $ | fromYaml) }}
+{{- $role := printf "%s-sync-%s" $name .secret.name }}
+apiVersion: v1
+kind: Secret
+metadata: {{ toJson $metadata }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {{ set $metadata "name" $role | toJson }}
+rules:
+  - { apiGroups: [""], resources: [secrets], verbs: [get, patch], resourceNames: [{{ quote .secret.name }}] }
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {{ toJson $metadata }}
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $role }} }
+subjects: [{ kind: ServiceAccount, name: {{ $name }}-sync, namespace: {{ quote $.Release.Namespace }} }]
+---
+{{- end }}
+{{ include "paxlock.account" (list . "-sync") }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+{{ include "paxlock.metadata" (list . "-sync") }}
+rules:
+  - { apiGroups: [apps], resources: [statefulsets], verbs: [get], resourceNames: [{{ $name }}] }
+  - { apiGroups: [""], resources: [pods], verbs: [get, delete], resourceNames: {{ toJson $pods }} }
+  - { apiGroups: [""], resources: [secrets], verbs: [get, patch], resourceNames: {{ toJson $written }} }
+  - { apiGroups: [""], resources: [secrets], verbs: [get], resourceNames: {{ uniq $read | toJson }} }
+---
+apiVersion: batch/v1
+kind: Job
+{{ include "paxlock.metadata" (list . (print "-sync-" $settings.hash)) }}
+spec:
+  # Exit code 2 means that the values cannot be applied.
+  podFailurePolicy:
+    rules:
+      - { action: FailJob, onExitCodes: { operator: In, values: [2] } }
+      - { action: Ignore, onPodConditions: [{ type: DisruptionTarget, status: "True" }] }
+  template:
+    metadata:
+      labels: { app: {{ $name }}-sync }
+    spec:
+      {{- include "paxlock.pod" . | nindent 6 }}
+      serviceAccountName: {{ $name }}-sync
+      restartPolicy: Never
+      containers:
+        - name: sync
+          {{- include "paxlock.container" . | nindent 10 }}
+          args: [kubernetes, sync, {{ toJson $settings | quote }}]
+          resources:
+            requests: { cpu: 10m, memory: 64Mi }
+            limits: { memory: 256Mi }
+{{- with .Values.tls.issuerRef }}
+---
+apiVersion: cert-manager.io/v1
+kind: Certificate
+{{ include "paxlock.metadata" (list $ "") }}
+spec:
+  secretName: {{ include "paxlock.tlsSecret" $ }}
+  issuerRef: {{ toJson . }}
+  commonName: {{ $name }}
+  dnsNames: {{ include "paxlock.hosts" $ }}
+  usages: [digital signature, server auth, client auth]
+  privateKey: { algorithm: ECDSA, size: 256, rotationPolicy: Always }
+{{- end }}
+{{- end }}

@@ -1,0 +1,107 @@
+/** Issues the nodes' certificate, and gives the clients the trusted CAs. */
+import { present } from "../../base/assert.ts";
+import { AUTHORITY_DAYS, newAuthority, newNodeIdentity } from "../init/certificates.ts";
+import { CommandFailed, UsageError } from "../output/complain.ts";
+import type { Api } from "./api.ts";
+import { Secret } from "./secret.ts";
+import type { CertificateSettings, SyncSettings } from "./settings.ts";
+
+/** What the nodes' Secret records about its certificate, under the key `issued`. */
+interface Issued extends Omit<CertificateSettings, "store"> {
+  /** When the CAs were last changed, or 0. */
+  readonly changedMs: number;
+}
+
+type Settings = Pick<SyncSettings, "name" | "trust" | "certificates" | "users" | "secretDelayMs">;
+
+/** Returns what it must wait for, or null. Rejects with `UsageError` if the change of CAs would cut off a pod. */
+export async function syncCertificates(
+  api: Api,
+  settings: Settings,
+  nowMs = Date.now(),
+): Promise<string | null> {
+  const tls = await Secret.read(api, settings.trust);
+  const publish = async (trusted: string): Promise<void> => {
+    for (const { secret } of settings.users)
+      await (await Secret.read(api, secret)).update({ "ca.pem": trusted });
+  };
+  if (settings.certificates === null) {
+    await publish(trustedIn(tls, settings));
+    return null;
+  }
+  const { store: storeName, ...wanted } = settings.certificates;
+  const { authorities, revision, hosts } = wanted;
+  const signer = present(authorities[0], "the schema requires a CA");
+  const store = await Secret.read(api, storeName);
+  if (tls.get("issued") === undefined && tls.get("tls.crt") !== undefined) {
+    // The certificate is from before the chart. Its CA takes the first name, but cannot sign.
+    await store.update({ [`${signer}.crt`]: trustedIn(tls, settings), [`${signer}.key`]: null });
+    await tls.update({
+      issued: JSON.stringify({ ...wanted, authorities: [signer], changedMs: 0 }),
+    });
+  }
+  const issued = JSON.parse(tls.get("issued") ?? "null") as Issued | null;
+  const changesCas = issued !== null && issued.authorities.join() !== authorities.join();
+  if (changesCas) {
+    checkStep(issued.authorities, authorities);
+    if (nowMs < issued.changedMs + settings.secretDelayMs)
+      return "the previous change of tls.authorities may not have reached every pod yet";
+  }
+  for (const name of authorities) {
+    if (store.get(`${name}.crt`) !== undefined) continue;
+    const { certificate, key } = await newAuthority();
+    await store.update({ [`${name}.crt`]: certificate, [`${name}.key`]: key });
+  }
+  const trusted = authorities.map((name) => `${store.get(`${name}.crt`)?.trimEnd()}\n`).join("");
+  const isCurrent =
+    issued !== null &&
+    issued.authorities[0] === signer &&
+    issued.revision === revision &&
+    hosts.every((host) => issued.hosts.includes(host));
+  const files = isCurrent ? {} : await issue(store, signer, settings.name, hosts);
+  await publish(trusted);
+  const changedMs = changesCas ? nowMs : (issued?.changedMs ?? 0);
+  await tls.update({
+    ...files,
+    "ca.crt": trusted,
+    issued: JSON.stringify({ ...wanted, changedMs }),
+  });
+  const dropped = store.keys.filter((key) => !authorities.includes(key.replace(/\.\w+$/, "")));
+  await store.update(Object.fromEntries(dropped.map((key) => [key, null])));
+  return null;
+}
+
+export function trustedIn(secret: Secret, { trust }: Pick<SyncSettings, "trust">): string {
+  const trusted = secret.get("ca.crt") ?? "";
+  if (trusted === "") throw new CommandFailed(`the Secret ${trust.name} has no ca.crt`);
+  return trusted;
+}
+
+/** Pods see a changed Secret at different times, so each list must trust the signer of the other one. */
+function checkStep(before: readonly string[], after: readonly string[]): void {
+  const [[old = ""], [next = ""]] = [before, after];
+  if (before.includes(next) && after.includes(old)) return;
+  const steps = [`{${old},${next}}`, `{${next},${old}}`, `{${next}}`].slice(
+    before.includes(next) ? 1 : 0,
+  );
+  throw new UsageError(
+    `changing tls.authorities from {${before.join()}} to {${after.join()}} would cut off running pods; set it to ${steps.join(", then ")}`,
+  );
+}
+
+async function issue(
+  store: Secret,
+  signer: string,
+  name: string,
+  hosts: readonly string[],
+): Promise<Readonly<Record<string, string>>> {
+  const [certificate = "", key] = [store.get(`${signer}.crt`), store.get(`${signer}.key`)];
+  if (key === undefined) {
+    throw new UsageError(
+      `the chart has no key of the CA "${signer}", so it cannot issue a certificate; replace the CA with tls.authorities, or set tls.secret`,
+    );
+  }
+  // Nothing runs between upgrades that could renew the certificate.
+  const identity = await newNodeIdentity({ certificate, key }, name, hosts, AUTHORITY_DAYS);
+  return { "tls.crt": identity.certificate, "tls.key": identity.key };
+}

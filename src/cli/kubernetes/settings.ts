@@ -1,0 +1,44 @@
+/** The argument of `paxlock kubernetes sync`, which `docker/helm/templates/sync.yaml` derives from the values. */
+import type { SecretName } from "./secret.ts";
+
+export interface SyncSettings {
+  /** The name of the StatefulSet, and of its Service for clients. */
+  readonly name: string;
+  /** Identifies the values. The StatefulSet has the current hash as an annotation. */
+  readonly hash: string;
+  /** The time in which a changed Secret reaches every pod. */
+  readonly secretDelayMs: number;
+  /** The addresses for agents. */
+  readonly addresses: readonly string[];
+  /** The Secret whose `ca.crt` the clients trust. */
+  readonly trust: SecretName;
+  /** Null if the certificate comes from elsewhere. */
+  readonly certificates: CertificateSettings | null;
+  readonly admin: Login;
+  readonly users: readonly User[];
+}
+
+export interface CertificateSettings {
+  /** The Secret with the keys of the CAs. No pod mounts it. */
+  readonly store: SecretName;
+  /** The names of the trusted CAs. The first one signs. */
+  readonly authorities: readonly string[];
+  readonly revision: string;
+  readonly hosts: readonly string[];
+}
+
+export interface Login {
+  readonly name: string;
+  /** The Secret from which the user's clients read the password. */
+  readonly secret: SecretName;
+  /** The operator's Secret with the password, or null to generate it. */
+  readonly source: SecretName | null;
+  /** A change of it generates a new password. */
+  readonly revision: string;
+  readonly keepsOldPasswords: boolean;
+}
+
+export interface User extends Login {
+  /** The limits of the application's tenant, or null for the user of Prometheus. */
+  readonly limits: Readonly<Record<string, number>> | null;
+}

@@ -1,0 +1,156 @@
+/**
+ * Applies the tenants, users and passwords of the values. The cluster accepts a new password before a Secret has it, and
+ * the old one until no client needs it, so every step can be interrupted.
+ */
+import { AGENT_CONF } from "../init/agent-units.ts";
+import {
+  agentConfiguration,
+  newPassword,
+  passwordRule,
+  withIdentity,
+} from "../init/client-files.ts";
+import { checkAgents } from "../init/old-passwords.ts";
+import { identityOf, passwordRules, userField, type Request } from "../init/users.ts";
+import { CommandFailed, UsageError } from "../output/complain.ts";
+import { APP_AGENT_PORT, APP_LIMITS } from "../own-commands.ts";
+import type { Api } from "./api.ts";
+import { Secret } from "./secret.ts";
+import type { Login, SyncSettings, User } from "./settings.ts";
+
+/** The key in the administrator's Secret that lists the users from the values. */
+const MANAGED = "users";
+
+const DEFAULT_LIMITS = new Map(
+  Array.from(`${APP_LIMITS} RATE 0 LEASE 0`.matchAll(/(\w+) (\d+)/g), ([, name = "", value]) => [
+    name,
+    Number(value),
+  ]),
+);
+
+type Settings = Pick<SyncSettings, "admin" | "users" | "addresses">;
+
+/** Returns the password that the user's clients have, and stores a first one if there is none. */
+export async function currentPassword(api: Api, login: Login): Promise<string> {
+  const secret = await Secret.read(api, login.secret);
+  const current = passwordIn(secret);
+  if (current !== "") return current;
+  const password = await wantedPassword(api, login, secret);
+  await secret.update({ password, revision: login.revision });
+  return password;
+}
+
+export async function applyUsers(api: Api, request: Request, settings: Settings): Promise<void> {
+  const { admin, users, addresses } = settings;
+  const readAdmin = async (): Promise<Secret> => Secret.read(api, admin.secret);
+  const managed: readonly string[] = (await readAdmin()).get(MANAGED)?.match(/\S+/g) ?? [];
+  const record = async (names: readonly string[]): Promise<void> =>
+    (await readAdmin()).update({ [MANAGED]: [...new Set(names)].join(" ") });
+  const names = users.map(({ name }) => name);
+  for (const user of users)
+    if (!managed.includes(user.name)) await checkTakeover(api, request, user);
+  await record([...managed, ...names]);
+  for (const user of users) {
+    const { name, limits } = user;
+    await currentPassword(api, user);
+    if (limits !== null) await request("TENANT", "SET", name, ...limitWords(limits));
+    const rules = limits === null ? ["+info"] : ["~*", "&*", "+@all", `tenant=${name}`];
+    const secret = await applyPassword(api, request, user, ["on", ...rules]);
+    if (limits === null) {
+      await secret.update({ username: name });
+      continue;
+    }
+    const text = agentConfiguration({ name, addresses, hasCa: true, agentPort: APP_AGENT_PORT });
+    const identity = (await identityOf(request))?.identity ?? "";
+    // A sidecar starts once its Secret has this key.
+    await secret.update({ [AGENT_CONF]: identity === "" ? text : withIdentity(text, identity) });
+  }
+  // The tenant and its keys stay.
+  for (const name of managed) if (!names.includes(name)) await request("ACL", "DELUSER", name);
+  await record(names);
+  await applyPassword(api, request, admin, []);
+}
+
+/** Returns the users that have an old password which they need not keep. */
+export async function withOldPasswords(
+  request: Request,
+  { admin, users }: Settings,
+): Promise<Login[]> {
+  const found: Login[] = [];
+  for (const login of [admin, ...users]) {
+    const rules = (await passwordRules(request, login.name)) ?? [];
+    if (rules.length > 1 && !login.keepsOldPasswords) found.push(login);
+  }
+  return found;
+}
+
+/** Rejects with `CommandFailed` while a connected agent has an old password. */
+export async function dropOldPasswords(api: Api, request: Request, login: Login): Promise<void> {
+  const password = await currentPassword(api, login);
+  await checkAgents(request, login.name, password, "its Secret has the new password");
+  await request("ACL", "SETUSER", login.name, "resetpass", passwordRule(password));
+}
+
+async function applyPassword(
+  api: Api,
+  request: Request,
+  login: Login,
+  rules: readonly string[],
+): Promise<Secret> {
+  const secret = await Secret.read(api, login.secret);
+  const password = await wantedPassword(api, login, secret);
+  const known = (await passwordRules(request, login.name)) ?? [];
+  // Naming every password keeps the default user from depending on the file that each node read at its start.
+  const passwords = known.includes(passwordRule(password))
+    ? []
+    : ["resetpass", ...known, passwordRule(password)];
+  if (rules.length + passwords.length > 0)
+    await request("ACL", "SETUSER", login.name, ...rules, ...passwords);
+  await secret.update({
+    ...(password !== passwordIn(secret) && { password }),
+    revision: login.revision,
+  });
+  return secret;
+}
+
+async function wantedPassword(
+  api: Api,
+  { source, revision }: Login,
+  secret: Secret,
+): Promise<string> {
+  if (source === null) {
+    const isCurrent = (secret.get("revision") ?? revision) === revision;
+    return (isCurrent && passwordIn(secret)) || newPassword();
+  }
+  const password = passwordIn(await Secret.read(api, source));
+  if (password === "") throw new CommandFailed(`the Secret ${source.name} has no key "password"`);
+  return password;
+}
+
+/** Rejects with `UsageError` if the user was created by hand, and managing it would harm its clients. */
+async function checkTakeover(api: Api, request: Request, user: User): Promise<void> {
+  const { name, limits } = user;
+  const known = await passwordRules(request, name);
+  if (known === null) return;
+  if (((await userField(request, name, "tenant")) ?? "") !== (limits === null ? "" : name)) {
+    throw new UsageError(
+      `the user ${name} already exists ${limits === null ? "in a tenant" : `outside the tenant ${name}`}, and moving it would grant its locks twice; choose another name, or delete that user`,
+    );
+  }
+  const password = await wantedPassword(api, user, await Secret.read(api, user.secret));
+  if (known.includes(passwordRule(password))) return;
+  throw new UsageError(
+    `the user ${name} already exists with another password; name a Secret with that password in its passwordSecret, or delete that user`,
+  );
+}
+
+function limitWords(limits: Readonly<Record<string, number>>): string[] {
+  return [...DEFAULT_LIMITS].flatMap(([name, otherwise]) => [
+    name,
+    String(limits[name.toLowerCase()] ?? otherwise),
+  ]);
+}
+
+/** Like `--requirepass-file`, it ignores one trailing newline. */
+function passwordIn(secret: Secret): string {
+  return (secret.get("password") ?? "").replace(/\r?\n$/, "");
+}
