@@ -27,6 +27,7 @@ const STAGES = new Map([
   ["new-seeds", "bash .build/release/new-seeds.sh"],
   ["fuzz", "bash .build/release/fuzz.sh"],
   ["newer-nodes", "npm run build && bash .build/release/newer-nodes.sh"],
+  ["kubernetes", "npm run build && node --import tsx test/kubernetes/kubelet.ts"],
   ...LANGUAGES.map((name) => [`libraries-${name}`, `${RUNNER} clients ${name}`] as const),
 ]);
 

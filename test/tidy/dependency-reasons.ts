@@ -46,7 +46,7 @@ export const DEV_DEPENDENCY_REASONS: ReadonlyMap<string, string> = new Map([
   ["hdr-histogram-js", "latency percentiles"],
   ["ignore", "reads `.gitignore` for the tidiness tests"],
   ["ioredis5", "Redis client for compatibility tests"],
-  ["kubernetes-types", "checks the Kubernetes manifest"],
+  ["kubernetes-types", "checks the Helm chart"],
   ["mongodb", "lock history in MongoDB; users install it separately"],
   ["node-zookeeper-client", "ZooKeeper benchmark client without native code"],
   ["oazapfts", "generates a client from the OpenAPI document in a test"],
