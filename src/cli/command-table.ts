@@ -181,7 +181,7 @@ export const COMMANDS: readonly Command[] = [
   },
   {
     name: "status",
-    summary: "Shows the nodes, leaders and lag of a cluster. Exits with 1 if it is unhealthy.",
+    summary: "Shows the nodes, leaders and lag of a cluster. Exits with 1 if unhealthy.",
     load: async () => (await import("./admin/status.ts")).status,
     page: {
       command: STATUS_COMMAND,
