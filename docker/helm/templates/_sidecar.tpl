@@ -13,12 +13,12 @@
     - --nodes-file=/var/lib/paxlock/known-nodes.json
   ports:
     - { name: agent-metrics, containerPort: {{ $sidecar.metricsPort }} }
-  # The application starts once this succeeds.
+  # The application starts once this succeeds. A restart would not help while the cluster is down.
   startupProbe:
     httpGet: { path: /readyz, port: {{ $sidecar.metricsPort }} }
     periodSeconds: 1
     timeoutSeconds: 3
-    failureThreshold: 400
+    failureThreshold: 86400
   # A restart closes every connection, so this fails only if the agent is frozen, and not if its cluster is down.
   livenessProbe:
     httpGet: { path: /livez, port: {{ $sidecar.metricsPort }} }
