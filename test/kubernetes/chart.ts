@@ -1,6 +1,6 @@
 /** Renders the chart. */
 import { execFileSync } from "node:child_process";
-import { cpSync } from "node:fs";
+import { cpSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
@@ -33,10 +33,13 @@ export function find<T>(resources: readonly Resource[], kind: string, name = "")
   return found as T;
 }
 
-/** Copies the chart of the test application, with its dependency, and returns its path. */
+/** Builds the chart of the test application from the files in `app`, and returns its path. */
 export function applicationChart(directory: string): string {
   const path = join(directory, "app");
   cpSync(fileURLToPath(new URL("app", import.meta.url)), path, { recursive: true });
+  const dependencies = [{ name: "paxlock", version: "*" }];
+  const chart = { apiVersion: "v2", name: "counter", version: "1.0.0", dependencies };
+  writeFileSync(join(path, "Chart.yaml"), JSON.stringify(chart));
   helm(["package", CHART, "--destination", join(path, "charts")]);
   return path;
 }
