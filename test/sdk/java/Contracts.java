@@ -37,7 +37,8 @@ public final class Contracts {
     locks = new Paxlock(LEASE, "redis://127.0.0.1:" + port);
     List<Step> steps = List.of(
         Contracts::reentry, Contracts::exclusion, Contracts::interruption, Contracts::uninterruptedLock,
-        Contracts::readers, Contracts::downgrade, Contracts::upgrade, Contracts::loss, Contracts::lossBeforeDowngrade);
+        Contracts::readers, Contracts::downgrade, Contracts::upgrade, Contracts::loss, Contracts::lossBeforeDowngrade,
+        Contracts::lockAfterFailedDowngrade);
     var running = new ArrayList<Other<?>>();
     for (Step step : steps) running.add(start(() -> { step.run(); return null; }));
     for (var each : running) each.get();
@@ -206,6 +207,24 @@ public final class Contracts {
     fails(LockLostException.class, lock.writeLock()::unlock);
     equal(isFree(lock.writeLock()), true);
     fails(LockLostException.class, lock.readLock()::unlock);
+  }
+
+  /** The exception skips the unlock of the read lock, which must not bar a pooled thread for ever. */
+  private static void lockAfterFailedDowngrade() throws Exception {
+    var lock = locks.readWriteLock("abandoned");
+    for (var next : List.of(lock.readLock(), lock.writeLock())) {
+      lock.writeLock().lock();
+      lock.readLock().lock();
+      long lost = lock.readLock().token();
+      call("LOCK.BREAK", "abandoned");
+      fails(LockLostException.class, lock.writeLock()::unlock);
+      fails(LockLostException.class, lock.readLock()::check);
+
+      next.lock();
+      equal(List.of(next.getHoldCount(), next.token() > lost), List.of(1, true));
+      next.unlock();
+      equal(isFree(lock.writeLock()), true);
+    }
   }
 
   private static Object turn(Lock lock) {

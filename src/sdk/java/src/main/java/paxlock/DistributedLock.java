@@ -24,6 +24,7 @@ public final class DistributedLock implements Lock {
   static final class Holds {
     private Acquisition acquisition;
     private int reads, writes;
+    private boolean isAbandoned; // The next lock replaces these holds.
   }
 
   private static final Duration FOREVER = ChronoUnit.FOREVER.getDuration();
@@ -78,8 +79,15 @@ public final class DistributedLock implements Lock {
       holds.acquisition.release();
       return;
     }
-    if (!isShared && holds.writes == 0) holds.acquisition.downgrade();
-    holds.acquisition.check();
+    boolean isDowngrade = !isShared && holds.writes == 0;
+    if (isDowngrade) holds.acquisition.downgrade();
+    try {
+      holds.acquisition.check();
+    } catch (Paxlock.LockLostException error) {
+      // In the usual idiom for a downgrade, this exception skips the unlock of the read lock.
+      if (isDowngrade) holds.isAbandoned = true;
+      throw error;
+    }
   }
 
   @Override
@@ -138,7 +146,7 @@ public final class DistributedLock implements Lock {
   }
 
   private boolean isUpgrade() {
-    return !isShared && holds() != null && holds().writes == 0;
+    return !isShared && holds() != null && holds().writes == 0 && !holds().isAbandoned;
   }
 
   private void rejectUpgrade() {
@@ -149,7 +157,7 @@ public final class DistributedLock implements Lock {
 
   private boolean reenter() {
     Holds holds = holds();
-    if (holds == null) return false;
+    if (holds == null || holds.isAbandoned) return false;
     holds.acquisition.check();
     count(holds, 1);
     return true;

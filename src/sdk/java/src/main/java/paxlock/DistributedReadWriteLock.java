@@ -9,6 +9,9 @@ import java.util.concurrent.locks.ReadWriteLock;
  * between, and the fencing token stays the same. A thread that holds only the read lock would wait
  * for the write lock forever, so {@code lock} throws {@link IllegalMonitorStateException} and
  * {@code tryLock} returns false at once.
+ *
+ * <p>If a downgrade throws {@link Paxlock.LockLostException}, the thread can lock again without
+ * unlocking the read lock.
  */
 public final class DistributedReadWriteLock implements ReadWriteLock {
   private final DistributedLock readLock, writeLock;
