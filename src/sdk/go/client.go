@@ -54,6 +54,7 @@ func NewWithOptions(ttl time.Duration, configure func(*redis.Options), urls ...s
 		configure(o)
 		o.Protocol, o.MaxRetries, o.DialerRetries, o.PoolSize, o.MinIdleConns = 2, -1, 1, 1, 0
 		o.DialTimeout, o.ReadTimeout, o.WriteTimeout = stepTime, -1, -1
+		o.PipelinePoolSize = -1 // A second pool would repeat each failed dial or login, and has larger buffers.
 		onConnect := o.OnConnect
 		o.OnConnect = func(ctx context.Context, cn *redis.Conn) error {
 			if onConnect != nil {
