@@ -89,6 +89,7 @@ export class Agent {
       connections: this.#streams.size + this.#relays.size,
       spareAddresses: this.#links.spareAddresses(),
       conflict: this.conflict,
+      members: this.#links.members,
     }));
     const ports: AgentPorts = {
       ...given,
@@ -387,7 +388,7 @@ export class Agent {
       }
       if (link === this.#current) {
         if (trouble !== "unready") this.#judge.left(link, nowMs);
-        this.#reporter.noteProblem(`left ${link.address}: ${TROUBLE_TEXTS[trouble]}`);
+        this.#reporter.noteProblem(`left ${link.address}: ${TROUBLE_TEXTS[trouble]}`, link.address);
         this.#vacate(TROUBLE_TEXTS[trouble]);
         this.#use(better);
       }

@@ -80,6 +80,10 @@ export class Links<Stream extends LinkedStream> {
     return this.#choice.own !== null && !(isConfirmed && isIdentityConfirmed);
   }
 
+  get members(): readonly string[] {
+    return this.#addresses.learnt;
+  }
+
   get cluster(): ClusterName | null {
     return this.#choice.own;
   }

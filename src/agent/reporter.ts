@@ -19,6 +19,8 @@ type AnyLink = Pick<Link<LinkedStream>, "status" | "revision" | "silentMs" | "se
 export interface Situation extends Pick<SelfReport, "connections" | "spareAddresses"> {
   readonly current: AnyLink | null;
   readonly conflict: Conflict | null;
+  /** The addresses of the cluster's members. Empty unless the agent follows the nodes. */
+  readonly members: readonly string[];
   /** The links to the agent's own cluster. Only these may receive its login. */
   readonly open: readonly AnyLink[];
 }
@@ -27,7 +29,8 @@ export class Reporter {
   readonly #ports: AgentPorts;
   readonly #situation: () => Situation;
   #id: string | null = null;
-  #problem: { readonly text: string; readonly atMs: Millis } | null = null;
+  #problem: { readonly text: string; readonly atMs: Millis; readonly address?: string } | null =
+    null;
   #checkedAtMs: Millis;
   #sent: { readonly link: AnyLink; readonly content: string } | null = null;
   /** For each node that has had a report, the link that carried it. That link may have failed without a goodbye. */
@@ -41,23 +44,29 @@ export class Reporter {
 
   note(event: AgentEvent): void {
     if (event.kind === "unusable")
-      this.noteProblem(`cannot use ${event.address}: ${event.problem}`);
+      this.noteProblem(`cannot use ${event.address}: ${event.problem}`, event.address);
     else if (event.kind === "outage") this.noteProblem(OUTAGE_TEXT);
     else if (event.kind === "connection-closed")
       this.noteProblem(`closed a connection: ${event.reason}`);
   }
 
-  noteProblem(text: string): void {
-    this.#problem = { text, atMs: this.#ports.clock.monotonicMs() };
+  /** `address` is that of the node at fault, if there is one. */
+  noteProblem(text: string, address?: string): void {
+    const atMs = this.#ports.clock.monotonicMs();
+    this.#problem = address === undefined ? { text, atMs } : { text, atMs, address };
   }
 
   report(): SelfReport {
     const ports = this.#ports;
     const nowMs = ports.clock.monotonicMs();
-    const { current, open, connections, spareAddresses, conflict } = this.#situation();
+    const { current, open, connections, spareAddresses, conflict, members } = this.#situation();
     const usable = open.flatMap((link) =>
       link.status?.state === "ready" && link.silentMs(nowMs) < SILENT_MS ? link.status.node : [],
     );
+    const { address } = this.#problem ?? {};
+    // A node that has left the cluster is no problem for an agent that has others.
+    const isRemoved = address !== undefined && members.length > 0 && !members.includes(address);
+    const problem = isRemoved && usable.length > 0 ? null : this.#problem;
     const { host = "", version = "" } = ports.identity ?? {};
     return {
       id: (this.#id ??= hexOf(ports.randomBytes(ID_BYTES))),
@@ -67,8 +76,8 @@ export class Reporter {
       connections,
       usableNodes: [...new Set(usable)].sort((one, other) => one - other),
       spareAddresses,
-      problem: conflict?.problem ?? this.#problem?.text ?? "",
-      problemAgeMs: conflict !== null ? 0 : Math.floor(nowMs - (this.#problem?.atMs ?? nowMs)),
+      problem: conflict?.problem ?? problem?.text ?? "",
+      problemAgeMs: conflict !== null ? 0 : Math.floor(nowMs - (problem?.atMs ?? nowMs)),
     };
   }
 

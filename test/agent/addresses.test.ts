@@ -151,6 +151,18 @@ suite("agent: following the nodes", (test) => {
     return scene;
   }
 
+  test("a node that is down is the agent's last problem, until it has left the cluster", () => {
+    const { cluster, first, agent } = started(true);
+    const [gone] = first;
+    gone?.kill();
+    cluster.pass(3_000);
+    assert.match(agent.core.selfReport().problem, `cannot use ${gone?.address}`);
+    form(cluster.nodes.slice(1, 4));
+    cluster.pass(3_000);
+
+    assert.is(agent.core.selfReport().problem, "");
+  });
+
   test("agents spread over added nodes only if they follow", () => {
     for (const followsNodes of [true, false]) {
       const { cluster, first } = started(followsNodes);
