@@ -5,6 +5,7 @@ export const TREND_KEPT_MS = 3_600_000;
 
 export interface NamedErrorRate {
   readonly code: string;
+  readonly cause: string;
   readonly tenant: string | null;
   readonly perSecond: number;
 }

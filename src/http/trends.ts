@@ -96,10 +96,10 @@ function combine(
     totals.nodes += 1;
     totals.commandsPerSecond += rate("commands");
     totals.errorsPerSecond += rate("errors");
-    for (const { code, db, perSecond } of after.topErrors ?? []) {
-      const key = `${code} ${db}`;
+    for (const { code, cause = "", db, perSecond } of after.topErrors ?? []) {
+      const key = `${code} ${cause} ${db}`;
       const sum = perSecond + (errors.get(key)?.perSecond ?? 0);
-      errors.set(key, { code, tenant: tenantNames.get(db) ?? null, perSecond: sum });
+      errors.set(key, { code, cause, tenant: tenantNames.get(db) ?? null, perSecond: sum });
     }
     totals.connections += after.connections;
     totals.stateBytes = Math.max(totals.stateBytes, after.stateBytes);

@@ -1,5 +1,7 @@
 /** The rates of errors by code and tenant. */
 import * as assert from "uvu/assert";
+import { unknownCommand } from "../../src/commands/error-replies.ts";
+import { NOT_AN_INTEGER } from "../../src/machine/error-replies.ts";
 import { RecentErrors } from "../../src/server/recent-errors.ts";
 import { suite } from "../support/suite.ts";
 
@@ -15,6 +17,27 @@ suite("server/recent-errors", (test) => {
     assert.equal(
       [1_000, 5_000, 9_000, 10_000].map((ms) => errors.rates(ms)),
       [[], rates, rates, []],
+    );
+  });
+
+  test("ERR has a cause, which never quotes the client", () => {
+    const errors = new RecentErrors();
+    errors.rates(0);
+    const texts = [
+      unknownCommand(["secret", "value"]).text,
+      NOT_AN_INTEGER.text,
+      `ERR user_script:1: secret script: ${"a".repeat(40)}, on @user_script:1.`,
+      "ERR secret",
+    ];
+    for (const text of texts) errors.add(text, 0);
+    assert.equal(
+      errors.rates(5_000).map(({ code, cause }) => [code, cause]),
+      [
+        ["ERR", "unknown command"],
+        ["ERR", "value is not an integer or out of range"],
+        ["ERR", "error in a script"],
+        ["ERR", undefined],
+      ],
     );
   });
 

@@ -9,6 +9,8 @@ import type { NodeContext } from "../../router/node-context.ts";
 
 export interface ErrorRate {
   readonly code: string;
+  /** Describes an error with the code `ERR`. Absent if no description is known. */
+  readonly cause?: string;
   /** The database of the clients' tenant, or 0. */
   readonly db: number;
   readonly perSecond: number;

@@ -15,7 +15,7 @@ export function topErrors(
   const errors = new Map<string, RankedError>();
   for (const point of points) {
     for (const error of point.topErrors) {
-      const key = `${error.code} ${error.tenant ?? ""}`;
+      const key = `${error.code} ${error.cause} ${error.tenant ?? ""}`;
       const perSecond = Math.max(error.perSecond, errors.get(key)?.perSecond ?? 0);
       errors.set(key, { ...error, perSecond, lastMs: point.timeMs });
     }

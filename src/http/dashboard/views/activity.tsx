@@ -122,10 +122,18 @@ function Errors({ points }: { readonly points: readonly ClusterPoint[] }): VNode
   return (
     <Table
       rows={rows}
-      id={({ code, tenant }) => `${code} ${tenant ?? ""}`}
+      id={({ code, cause, tenant }) => `${code} ${cause} ${tenant ?? ""}`}
       empty=""
       columns={[
-        { title: "Error", kind: "name", cell: ({ code }) => <span class="text">{code}</span> },
+        {
+          title: "Error",
+          kind: "name",
+          cell: ({ code, cause }) => (
+            <>
+              <span class="text">{code}</span> {cause}
+            </>
+          ),
+        },
         { title: "Tenant", cell: ({ tenant }) => tenant ?? "–" },
         {
           title: "Peak per second",
