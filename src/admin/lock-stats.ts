@@ -37,3 +37,27 @@ export const LOCK_STATS = record({
 });
 
 export type LockStats = ValueOf<typeof LOCK_STATS>;
+
+/** Explains a row's warning, and says what to do. Returns null without a warning. */
+export function leaseAdvice({ warning, late, expired, nearExpiry }: PatternStats): string | null {
+  const holds = (count: number): string => `${count} ${count === 1 ? "hold" : "holds"}`;
+  const remedy = "Raise the lease or renew it";
+  switch (warning) {
+    case null:
+      return null;
+    case "late":
+      return `${holds(late)} expired while the owner was still working. ${remedy}.`;
+    case "expiring":
+      return `${holds(expired)} expired, although these locks are normally released. ${remedy}, or look for crashes.`;
+    case "near-expiry":
+      return `${holds(nearExpiry)} used over 80% of the lease. ${remedy}.`;
+    default:
+      return "A later release reports a problem with this lease.";
+  }
+}
+
+export function missingNodesWarning({ missingNodes }: LockStats): string | null {
+  if (missingNodes.length === 0) return null;
+  const nodes = `${missingNodes.length === 1 ? "node" : "nodes"} ${missingNodes.join(", ")}`;
+  return `the counts of ${nodes} are missing; a node reports none if it is down, has --lock-stats no or runs a version before 0.14.0`;
+}

@@ -27,6 +27,7 @@ import {
   SPLIT_COMMAND,
   STATUS_COMMAND,
   TENANTS_COMMAND,
+  TOP_COMMAND,
   VERIFY_COMMAND,
   type OwnCommand,
 } from "./own-commands.ts";
@@ -281,6 +282,21 @@ export const COMMANDS: readonly Command[] = [
         "Prints one row for each holder, with its fencing token, hold time and remaining lease, and one row for each of the first five waiters. With --watch, the command runs until you press Ctrl-C.",
         WHERE,
         "Exit codes: 0 success; 1 the server returned an error; 2 invalid option; 69 no node replied or had a majority.",
+      ],
+    },
+  },
+  {
+    name: "top",
+    summary: "Shows contention, hold times and leases that are too short, by name pattern.",
+    load: async () => (await import("./locks/top.ts")).top,
+    page: {
+      command: TOP_COMMAND,
+      does: "shows lock statistics by name pattern.",
+      usage: "paxlock top [--hour] [--sort column] [--limit number] [--once | --json]",
+      paragraphs: [
+        "Prints one row for each pattern, such as order:*, and a warning for each lease that is too short. The column refused counts attempts on a busy lock, and late counts owners that tried to release or renew after their lease had expired. On a terminal, the table is updated until you press Ctrl-C.",
+        WHERE,
+        "Exit codes: 0 success, even with warnings; 1 the server returned an error; 2 invalid option; 69 no node replied.",
       ],
     },
   },

@@ -363,6 +363,39 @@ const TENANT_OPTION = {
   default: "the user's own tenant, if any",
 } as const satisfies OwnOption;
 
+export const TOP_SHOWN = 20;
+
+export const TOP_SORTS = ["grants", "refused", "wait", "hold", "expired", "late"] as const;
+
+export const TOP_COMMAND = {
+  name: "top",
+  options: [
+    ...NODE_OPTIONS,
+    {
+      name: "db",
+      placeholder: "number",
+      meaning: "Shows only the locks of this database, 0 to 15.",
+      default: "the database in the --address URL, otherwise all databases and tenants",
+    },
+    TENANT_OPTION,
+    { name: "hour", meaning: "Covers the last hour instead of the last five minutes." },
+    {
+      name: "sort",
+      placeholder: "column",
+      meaning: `Sorts by one of ${TOP_SORTS.join(", ")}.`,
+      default: "patterns in trouble first, then the busiest",
+    },
+    {
+      name: "limit",
+      placeholder: "number",
+      meaning: "Maximum number of patterns to show.",
+      default: `${TOP_SHOWN}, or all with --json`,
+    },
+    { name: "once", meaning: "Prints the table once, even on a terminal." },
+    { name: "json", meaning: "Prints one line of JSON per pattern, once." },
+  ],
+} as const satisfies OwnCommand;
+
 export const LOCKS_COMMAND = {
   name: "locks",
   options: [
