@@ -107,6 +107,48 @@ groups:
           summary: "{{ $labels.instance }} lags by one minute plus {{ $value }} log entries in group {{ $labels.group }}"
           action: "This node cannot take over promptly if another node fails. Check its CPU and network before you restart any other node."
 
+      - alert: PaxlockLeaseTooShort
+        expr: max by (job, tenant, db, pattern) (paxlock_pattern_lease_too_short) == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "The lease of {{ $labels.pattern }}{{ if $labels.tenant }} in tenant {{ $labels.tenant }}{{ end }} is too short for its work, which may run twice"
+          action: "Run paxlock top --hour. Raise the lease above the longest hold, or renew it while the work runs."
+
+      - alert: PaxlockLongWaits
+        # One long wait, such as that of a new leader in an election, leaves the metric after six minutes.
+        expr: max by (job, tenant, db, pattern) (paxlock_pattern_wait_p99_seconds) > 30
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Requests for {{ $labels.pattern }}{{ if $labels.tenant }} in tenant {{ $labels.tenant }}{{ end }} wait for up to {{ $value | humanizeDuration }}"
+          action: "Run paxlock locks --queued to find the holders. Shorten their work, or use more specific locks."
+
+      - alert: PaxlockWaitsTimeOut
+        expr: max by (job, tenant, db, pattern) (paxlock_pattern_timed_out_ratio) > 0.05
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the requests for {{ $labels.pattern }}{{ if $labels.tenant }} in tenant {{ $labels.tenant }}{{ end }} time out in the queue"
+          action: "Run paxlock locks --queued to find the holders. If standby workers are meant to time out, silence this pattern."
+
+      - alert: PaxlockDeadlocks
+        expr: sum by (job) (increase(paxlock_deadlocks_total[10m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Requests have failed with DEADLOCK in the last ten minutes"
+          action: "Run paxlock top for the patterns, and LOCK.DEADLOCKS for the owners. Take locks in a fixed order, or together with LOCK.ACQUIREALL."
+
+      - alert: PaxlockTenantRequestSpike
+        # Compares with the busiest quarter of an hour of the previous day, so that daily peaks raise no alert.
+        expr: >
+          max by (job, tenant) (avg_over_time(paxlock_tenant_used{resource="rate"}[2m])) > 100
+          > 3 * max by (job, tenant) (quantile_over_time(0.99, paxlock_tenant_used{resource="rate"}[1d] offset 30m))
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Tenant {{ $labels.tenant }} sends {{ $value | printf "%.0f" }} requests per second, over three times its usual peak'
+          action: "Run paxlock top --tenant {{ $labels.tenant }} --sort refused, and look for a retry loop without a pause."
+
       - alert: PaxlockTenantNearLimit
         expr: >
           max by (job, tenant, resource) (avg_over_time(paxlock_tenant_used[2m]) / paxlock_tenant_limit) > 0.8

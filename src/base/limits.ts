@@ -1399,5 +1399,5 @@ export const LOCK_SAMPLES_MAX = 32_768;
 /** Patterns in a node's report to a peer, and in the reply to LOCK.STATS. The quieter ones are counted as others. */
 export const NAME_PATTERNS_REPORTED_MAX = 1_000;
 
-/** Patterns that a node exports to Prometheus, with at most 15 series each. */
+/** Patterns that a node exports to Prometheus, with at most 14 series each. */
 export const NAME_PATTERNS_EXPORTED_MAX = 100;

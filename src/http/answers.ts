@@ -6,6 +6,7 @@ import { LOGIN_STATES } from "../admin/agents.ts";
 import { FLEET_FAULTS } from "../commands/paxos/fleet.ts";
 import { RESTORE_STATES } from "../admin/status.ts";
 import { PLACE_PHASES, TICKET_STATES } from "../machine/locks/lock-records.ts";
+import { LEASE_WARNINGS } from "../statistics/lease-warning.ts";
 
 type Schema = Readonly<Record<string, unknown>>;
 type Answers = Readonly<Record<number, Schema>>;
@@ -437,6 +438,42 @@ export const layout = ofCommand({
   ),
 });
 
+const optionalMs = orNull({ ...number, description: "Null without a measurement" });
+
+export const lockStats = ofCommand({
+  200: said(
+    "Patterns with a warning come first, then those with failed or long waits, then the busiest",
+    object("LockStatistics", {
+      patterns: list(
+        object("PatternStatistics", {
+          db: number,
+          tenant: orNull(text),
+          pattern: orNull({ ...text, description: "A glob pattern, or null for all other names" }),
+          warning: { type: ["string", "null"], enum: [...LEASE_WARNINGS, null] },
+          grants: number,
+          refused: number,
+          waits: number,
+          waitMedianMs: optionalMs,
+          waitP99Ms: optionalMs,
+          timedOut: number,
+          deadlocked: number,
+          holdMedianMs: optionalMs,
+          holdP99Ms: optionalMs,
+          leaseMs: optionalMs,
+          renewals: number,
+          released: number,
+          expired: number,
+          broken: number,
+          lost: number,
+          nearExpiry: number,
+          late: number,
+        }),
+      ),
+      missingNodes: { ...list(number), description: "The nodes whose counts are missing" },
+    }),
+  ),
+});
+
 export const hottest = ofCommand({
   200: said(
     "The most frequently granted lock comes first",
@@ -515,6 +552,7 @@ const clusterPoint = object("ClusterPoint", {
     ...list(
       object("ErrorRate", {
         code: text,
+        cause: { ...text, description: "For the code ERR, a description if one is known" },
         tenant: orNull({
           ...text,
           description: "Null without a tenant, or without permission to list tenants",

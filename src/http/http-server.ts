@@ -19,9 +19,10 @@ import { HttpConnections } from "./http-connections.ts";
 import { parseBodies, unsupportedMediaType } from "./json-body.ts";
 import { layoutRoute } from "./layout-route.ts";
 import { lockRoutes } from "./lock-routes.ts";
+import { patternMetrics } from "./pattern-metrics.ts";
 import { Metrics } from "./metrics.ts";
 import { nodeRoutes } from "./node-routes.ts";
-import { foreignUserProblem, historyFor, logIn, permissionProblem } from "./login.ts";
+import { accessFor, foreignUserProblem, historyFor, logIn, permissionProblem } from "./login.ts";
 import { serveOpenApi } from "./openapi.ts";
 import { ProblemError, sendProblem, type Problem } from "./problem.ts";
 import { traceRequests } from "./request-traces.ts";
@@ -59,7 +60,7 @@ const NEEDS_INFO: ReadonlySet<string> = new Set(["/metrics", "/v1/activity"]);
 
 /** The routes that tenants may use. The others show data of the whole cluster. */
 const FOR_TENANTS =
-  /^\/(v1\/(locks|tickets|history|me|trends\/:tenant)(\/|$)|(openapi\.json|dashboard\.(css|js))?$)/;
+  /^\/(v1\/(locks|lock-stats|tickets|history|me|trends\/:tenant)(\/|$)|(openapi\.json|dashboard\.(css|js))?$)/;
 
 const OPEN = { security: [] };
 
@@ -246,8 +247,10 @@ export class HttpServer {
       },
       async (request, reply) => {
         if (this.#metrics === null || this.#serving === null) return sendProblem(reply, STARTING);
-        const shown = historyFor(request, this.#serving.server);
-        return reply.type(this.#metrics.contentType).send(await this.#metrics.textFor(shown));
+        const [metrics, { server }] = [this.#metrics, this.#serving];
+        const patterns = await patternMetrics(server, accessFor(request, server));
+        const text = await metrics.textFor(historyFor(request, server));
+        return reply.type(metrics.contentType).send(`${text}\n${patterns}`);
       },
     );
     return routes;

@@ -109,6 +109,18 @@ export function lockRoutes(
       }),
   );
 
+  routes.get<{ Querystring: ScopeQuery & { hour?: boolean; tenant?: string } }>(
+    "/v1/lock-stats",
+    { schema: schemas.lockStats },
+    async (request, reply) =>
+      answer(request, reply, async (call) => {
+        const { hour, allTenants, tenant, db } = request.query;
+        const isAll = allTenants === true && tenant === undefined && db === undefined;
+        const options = [...(hour === true ? ["HOUR"] : []), ...(isAll ? ["ALL"] : [])];
+        return toJson(await call("LOCK.STATS", ...options), notationOf(request.query).text);
+      }),
+  );
+
   routes.get<{ Querystring: ScopeQuery }>(
     "/v1/hottest",
     { schema: schemas.hottest },

@@ -4,6 +4,7 @@ import { formatEndpoint } from "../base/address.ts";
 import { present } from "../base/assert.ts";
 import type { HistoryStatus } from "../base/history-sink.ts";
 import { DATABASES } from "../base/limits.ts";
+import { Access } from "../commands/access/access.ts";
 import type { User } from "../commands/access/acl-user.ts";
 import { DEFAULT_USER, defaultUser, findUser } from "../commands/access/acl-user.ts";
 import { notPermitted } from "../commands/error-replies.ts";
@@ -79,6 +80,11 @@ export function seesAllTenants(request: FastifyRequest, server: ServerPort): boo
     return user?.tenant === null && user.access.denial(spec, ["tenant", name, ...args]) === null;
   };
   return mayRun("get", "") && mayRun("list");
+}
+
+/** Returns the user's permissions. A user that was just deleted has none. */
+export function accessFor(request: FastifyRequest, server: ServerPort): Access {
+  return findUser(userOf(request), server)?.access ?? new Access();
 }
 
 /** Returns the status of the history as the user may see it. */

@@ -3,7 +3,7 @@
  *
  * Most values are read at scrape time. Command latencies and lock events are counted as they happen, starting
  * with the first scrape. Labels are limited to groups, nodes, databases, tenants, users and known command names, which
- * keeps cardinality low.
+ * keeps cardinality low. `pattern-metrics.ts` has the metrics per name pattern.
  */
 import type { HistoryStatus, SinkStatus } from "../base/history-sink.ts";
 import { collectDefaultMetrics, Counter, Gauge, Registry } from "prom-client";
@@ -20,6 +20,7 @@ import type { EventSource } from "../group/subscriptions.ts";
 import type { LockEventKind } from "../machine/events.ts";
 import { LOCK_KINDS } from "../machine/events.ts";
 import { LockTimer } from "./lock-times.ts";
+import { PATTERN_METRICS } from "./pattern-metrics.ts";
 import { TimeHistogram, type Times } from "./time-histogram.ts";
 import { HEALTH_CAUSES } from "../admin/health.ts";
 
@@ -420,6 +421,7 @@ function described(name: CountedName): Description {
 export const METRICS: readonly Description[] = [
   ...ROWS,
   ...Object.entries(COUNTED).map(([name, help]) => ({ name, help })),
+  ...PATTERN_METRICS,
 ];
 
 export const METRIC_NAMES: readonly string[] = METRICS.map(({ name }) => name);

@@ -124,6 +124,27 @@ export const tenantUsage = {
   response: answers.tenantUsage,
 } as const;
 
+export const lockStats = {
+  operationId: "getLockStatistics",
+  summary: "Get the cluster's lock statistics by name pattern",
+  querystring: {
+    type: "object",
+    additionalProperties: false,
+    properties: {
+      hour: { type: "boolean", description: "Covers the last hour instead of five minutes" },
+      tenant,
+      allTenants: {
+        type: "boolean",
+        description:
+          "Covers all databases and tenants that the user may see, unless `tenant` or `db` selects one",
+      },
+      db,
+      escaped,
+    },
+  },
+  response: answers.lockStats,
+} as const;
+
 export const hottest = {
   operationId: "listHottestLocks",
   summary: "List the most frequently granted locks, sampled for one second",

@@ -7,6 +7,9 @@ import { leaseWarning } from "./lease-warning.ts";
 import type { TallyData } from "./tally.ts";
 import { activityOf, Tally } from "./tally.ts";
 
+/** The threshold of the alert PaxlockLongWaits. */
+const LONG_WAIT_MS = 30_000;
+
 export type Window = "recent" | "hour";
 
 export interface PatternCounts<Counted extends TallyData = Tally> {
@@ -52,10 +55,14 @@ export function sumOfReports(reports: readonly string[]): PatternCounts[] {
   return summed(reports.flatMap((report) => JSON.parse(report) as PatternCounts<TallyData>[]));
 }
 
-/** Sorts the rows with a warning first, then the busiest, and the rows of all other patterns last. */
+/** Sorts the rows with a warning first, then those with failed or long waits, then the busiest. */
 export function ranked<Row extends PatternCounts>(rows: readonly Row[], window: Window): Row[] {
-  const rankOf = (row: Row): number =>
-    leaseWarning(row, window) !== null ? 0 : row.pattern === null ? 2 : 1;
+  const rankOf = (row: Row): number => {
+    const { timedOut, deadlocked, waits } = row[window];
+    if (leaseWarning(row, window) !== null) return 0;
+    if (timedOut + deadlocked > 0 || waits.longestMs > LONG_WAIT_MS) return 1;
+    return row.pattern === null ? 3 : 2;
+  };
   return rows
     .map((row) => ({ row, rank: rankOf(row), activity: activityOf(row[window]) }))
     .sort((one, other) => one.rank - other.rank || other.activity - one.activity)

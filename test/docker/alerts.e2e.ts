@@ -83,6 +83,86 @@ suite(
       assert.not.match(readFileSync(rules, "utf8"), /\b(?:by|on) \((?!job\b)/);
     });
 
+    test("a short lease raises one alert that names its pattern, whichever nodes report it", async () => {
+      const series = (instance: number, pattern: string, values: string): object => ({
+        series: `paxlock_pattern_lease_too_short{job="a",instance="${instance}",tenant="shop",db="0",pattern="${pattern}"}`,
+        values,
+      });
+      await check({
+        interval: "1m",
+        input_series: [
+          series(1, "report:*", "_x4 1"),
+          series(2, "report:*", "0+0x3 1"),
+          series(1, "order:*", "0+0x4"),
+        ],
+        alert_rule_test: [
+          {
+            alertname: "PaxlockLeaseTooShort",
+            eval_time: "4m",
+            exp_alerts: [
+              {
+                exp_labels: {
+                  job: "a",
+                  tenant: "shop",
+                  db: "0",
+                  pattern: "report:*",
+                  severity: "warning",
+                },
+                exp_annotations: {
+                  summary:
+                    "The lease of report:* in tenant shop is too short for its work, which may run twice",
+                  action:
+                    "Run paxlock top --hour. Raise the lease above the longest hold, or renew it while the work runs.",
+                },
+              },
+            ],
+          },
+        ],
+      });
+    });
+
+    test("long waits, timeouts and deadlocks raise alerts, and short waits and an old deadlock do not", async () => {
+      const well = {
+        pattern_wait_p99_seconds: "5",
+        pattern_timed_out_ratio: "0.01+0x20",
+        deadlocks_total: "0 1+0x19",
+      };
+      await checkCases({
+        well: [well],
+        slow: [{ ...well, pattern_wait_p99_seconds: "45" }, "LongWaits"],
+        failing: [{ ...well, pattern_timed_out_ratio: "0.2+0x20" }, "WaitsTimeOut"],
+        deadlocked: [{ ...well, deadlocks_total: "0+0x17 1+0x2" }, "Deadlocks"],
+      });
+    });
+
+    test("a spike of requests raises an alert, unless it is small, brief or as high as yesterday", async () => {
+      // Each series ends after 24 hours, with a sample every two minutes.
+      const rates = {
+        spike: "50+0x710 900+0x9",
+        steady: "900+0x720",
+        small: "1+0x710 60+0x9",
+        brief: "50+0x719 900",
+        daily: "900+0x20 50+0x689 900+0x9",
+        new: "_x711 900+0x9",
+      };
+      await check({
+        interval: "2m",
+        input_series: Object.entries(rates).map(([tenant, values]) => ({
+          series: `paxlock_tenant_used{resource="rate",tenant="${tenant}"}`,
+          values,
+        })),
+        promql_expr_test: [
+          {
+            expr: 'count by (alertname, tenant) (ALERTS{alertstate="firing"})',
+            eval_time: "24h",
+            exp_samples: [
+              { labels: '{alertname="PaxlockTenantRequestSpike",tenant="spike"}', value: 1 },
+            ],
+          },
+        ],
+      });
+    });
+
     test("a dead node raises an alert in any job, and another dead service does not", async () => {
       await check({
         interval: "1m",

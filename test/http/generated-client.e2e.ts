@@ -15,7 +15,7 @@ const MODULES = fileURLToPath(new URL("../../node_modules", import.meta.url));
 /** Users' programs depend on these names. */
 const OPERATIONS =
   `acquireLock breakLock cancelTicket checkLiveness checkReadiness findLock getActivity getCluster
-  getClusterTrends getCurrentUser getHistory getLayout getLock getLockOptions getMetrics getTenantTrends
+  getClusterTrends getCurrentUser getHistory getLayout getLock getLockOptions getLockStatistics getMetrics getTenantTrends
   getTenantUsage getTicket listAgents listHottestLocks listLocks listTenants releaseLock renewLock revokeLock setLockOptions`.split(
     /\s+/,
   );

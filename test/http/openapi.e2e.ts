@@ -162,6 +162,8 @@ suite(
         await ask(403, `get ${lock}`, "job", { headers: { authorization: "Bearer ann:x" } });
         await ask(403, "get /v1/hottest", "", { headers: { authorization: "Bearer ann:x" } });
         await ask(200, "get /v1/hottest");
+        await ask(403, "get /v1/lock-stats", "", { headers: { authorization: "Bearer ann:x" } });
+        await ask(200, "get /v1/lock-stats", "", { query: "?allTenants=true&hour=true" });
         await ask(200, "get /v1/history", "", { query: "?key=job&holds=true&count=2" });
         await ask(200, "get /v1/history", "", { query: `?key=job&at=${START_MS}` });
         await ask(409, "get /v1/history", "", { query: "?cluster=other" });

@@ -29,8 +29,8 @@ export function passwordRule(password: string): string {
 export function passwordFiles(user: string, password: string): Files {
   const files = { password: `${password}\n` };
   if (user !== PROMETHEUS) return files;
-  const command = `# Creates a user that can read the metrics, but no keys. Run: paxlock call < create-user.txt
-ACL SETUSER ${PROMETHEUS} reset on ${passwordRule(password)} +info
+  const command = `# Creates a user that can read the metrics and their lock name patterns, but no keys. Run: paxlock call < create-user.txt
+ACL SETUSER ${PROMETHEUS} reset on ${passwordRule(password)} +info +lock.stats
 `;
   return { ...files, "create-user.txt": command };
 }

@@ -27,6 +27,7 @@ export interface Context {
   readonly cluster: Polled<ClusterView>;
   readonly activity: Polled<Activity>;
   readonly tenants: Polled<readonly Tenant[]>;
+  readonly isHistoryOff: boolean;
   readonly problems: readonly Problem[];
   /** The sources of `problems` that the user may read. */
   readonly checks: readonly Polled<unknown>[];
@@ -60,6 +61,7 @@ export function useDashboard({ params }: Route): Context {
   ]);
   return {
     ...{ params, me, isConfined, tenant, cluster, activity, tenants, problems },
+    isHistoryOff: recent.error?.code === "NOHISTORY",
     checks: isConfined ? [me] : [me, cluster, activity, tenants].filter((one) => !isDenied(one)),
   };
 }

@@ -13,11 +13,13 @@ import { ClusterPage } from "./views/cluster.tsx";
 import { LockPage } from "./views/lock.tsx";
 import { LocksPage } from "./views/locks.tsx";
 import { OverviewPage } from "./views/overview.tsx";
+import { PatternsPage } from "./views/patterns.tsx";
 import { TenantsPage } from "./views/tenants.tsx";
 
 const VIEWS = [
   { name: "", title: "Overview", Page: OverviewPage },
   { name: "locks", title: "Locks", Page: LocksPage },
+  { name: "patterns", title: "Patterns", Page: PatternsPage },
   { name: "cluster", title: "Cluster", Page: ClusterPage },
   { name: "agents", title: "Agents", Page: AgentsPage },
   { name: "tenants", title: "Tenants", Page: TenantsPage },
@@ -59,7 +61,7 @@ function App(): VNode {
             </a>
           ))}
         </nav>
-        {!isConfined && ["", "locks"].includes(view.name) && (
+        {!isConfined && ["", "locks", "patterns"].includes(view.name) && (
           <TenantChoice context={context} view={view.name} />
         )}
         <Health context={context} />
@@ -74,6 +76,7 @@ function App(): VNode {
       <footer class="muted">
         {me.data !== undefined && `User ${brief(me.data.user)} · `}
         {cluster.data !== undefined && `Served by node ${cluster.data.asked} · `}
+        {context.isHistoryOff && "No history · "}
         Times in {ZONE}
       </footer>
     </>

@@ -1,7 +1,6 @@
 /** The dashboard in a browser. All tests share one cluster, and the last ones break it. */
 // runner: release
 // runner: timed (a starved leader would be reported as a problem)
-import { setTimeout as sleep } from "node:timers/promises";
 import type { Locator, Page } from "playwright-core";
 import * as assert from "uvu/assert";
 import type { ClusterPoint } from "../../../src/http/trend-points.ts";
@@ -166,6 +165,7 @@ suite(
         await redis.call("PAXOS.MOVE", "SLOTS", "0-9", "TO", 2);
         const views = [
           ["#/cluster", "slots 0-9"],
+          ["#/patterns", "Hold p99"],
           ["#/tenants", "0 B of 1 GB"],
           ["#/locks", INCIDENT_KEY],
           [`#/lock?key=${key}`, HOSTILE],
@@ -393,6 +393,7 @@ suite(
             assert.equal(await page.locator(".top nav a").allTextContents(), [
               "Overview",
               "Locks",
+              "Patterns",
               "Tenants",
             ]);
             await link(page, "Locks").click();
@@ -557,28 +558,27 @@ suite(
     );
 
     test(
-      "a lock that is acquired again and again is listed, though it is never seen held",
+      "patterns are text, can be sorted, and lead to their locks",
       onStage(async (stage) => {
-        const redis = await stage.client("test");
-        const pairs = ["_warm", "_<b>hot", "_<b>hot", "_<b>hot"].flatMap((key) => [
-          ["SET", key, "me", "NX"],
-          ["DEL", key],
-        ]);
-        // The load starts before the page opens, so that it covers the whole first sample.
-        const state = { isLoading: true };
-        const load = (async () => {
-          for (; state.isLoading; await sleep(10)) await redis.pipeline(pairs);
-        })();
-        try {
-          await stage.page("", async (page) => {
-            const names = card(page, "Most acquired").getByRole("link");
-            await names.nth(1).waitFor();
-            assert.equal(await names.allTextContents(), ["_<b>hot", "_warm"]);
-          });
-        } finally {
-          state.isLoading = false;
-          await load;
-        }
+        const app = await stage.tenant("patterns");
+        const hostile = "<img src=x onerror=alert()>[\xff]:";
+        for (const key of ["job:1", "job:2", "job:3", `${hostile}1`, `${hostile}1`])
+          await app.call("SET", key, "me", "NX", "PX", 600_000);
+        const shown = ["job:*", "<img src=x onerror=alert()>\\\\[\\xff\\\\]:*"];
+        await stage.page("#/?tenant=patterns", async (page) => {
+          const names = page.locator('[aria-label^="Lock patterns"] td').getByRole("link");
+          await names.nth(1).waitFor();
+          assert.equal(await names.allTextContents(), shown);
+          await link(page, "All patterns").click();
+          await button(page, "Refused").click();
+          await page.locator("th[aria-sort=descending]").waitFor();
+          assert.equal(await names.allTextContents(), shown.toReversed());
+          await names.first().click();
+          await page.getByText("1–1 of 1").waitFor();
+          assert.equal(await lockNames(page).allTextContents(), [
+            "<img src=x onerror=alert()>[\\xff]:1",
+          ]);
+        });
       }),
     );
 
@@ -621,7 +621,7 @@ suite(
     );
 
     test(
-      "a node without history says so, and a password in the URL logs in",
+      "a node without history says so and has no timeline, and a password in the URL logs in",
       onStage(async (stage) => {
         const port = await freePort();
         await withPaxlock({ args: ["--http-port", String(port)] }, async (paxlock) => {
@@ -633,9 +633,8 @@ suite(
             async (page) => {
               await link(page, "Healthy").waitFor();
               await card(page, "Holders").getByText("never").waitFor();
-              await card(page, "Timeline")
-                .getByText("History is off on this node; start the nodes with --history")
-                .waitFor();
+              await page.locator("footer", { hasText: "No history" }).waitFor();
+              assert.is(await card(page, "Timeline").count(), 0);
               assert.is(await page.getByRole("combobox", { name: "Tenant" }).count(), 0);
             },
             { url: `http://default:x@127.0.0.1:${port}`, hasFailures: true },

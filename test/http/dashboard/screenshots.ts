@@ -122,6 +122,7 @@ await withStage(async (stage) => {
         lock,
         namesake: "#/lock?key=mail:0",
         locks: "#/locks",
+        patterns: "#/patterns",
         cluster: "#/cluster",
         agents: "#/agents",
         tenants: "#/tenants",

@@ -107,6 +107,10 @@ export class Stage {
   }
 }
 
+export async function launchBrowser(): Promise<Browser> {
+  return chromium.launch({ executablePath: findProgram("chromium") ?? "", args: FLAGS });
+}
+
 export async function withStage(body: (stage: Stage) => Promise<void>): Promise<void> {
   await withPostgres(async (postgres) => {
     const authority = await Authority.create(postgres.directory, "paxlock");
@@ -118,10 +122,7 @@ export async function withStage(body: (stage: Stage) => Promise<void>): Promise<
       ...["--peer-tls-cert", cert, "--peer-tls-key", key, "--peer-tls-ca", ca],
     ];
     await withPaxlockCluster({ doors: ["http"], args }, async (cluster) => {
-      const browser = await chromium.launch({
-        executablePath: findProgram("chromium") ?? "",
-        args: FLAGS,
-      });
+      const browser = await launchBrowser();
       const stage = new Stage(cluster, postgres, authority, browser);
       try {
         await untilRecorded(stage);

@@ -65,7 +65,7 @@ export function LockHistory({
     if (range !== null || isExact || !EXACT.test(String(fromMs))) return;
     changeParams({ from: String(fromMs), to: to === NOW ? "" : String(toMs) }, "replace");
   }, [fromMs]);
-  const controls = history.error?.code !== "NOHISTORY" && (
+  const controls = (
     <PeriodChoice
       range={range?.[0] ?? ""}
       from={range === null ? from : ""}

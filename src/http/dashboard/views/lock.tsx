@@ -17,7 +17,7 @@ import { LockHistory } from "./lock-history.tsx";
 const HOLDERS_SHOWN = 100;
 
 export function LockPage({
-  context: { tenant, params, isConfined, me },
+  context: { tenant, params, isConfined, me, isHistoryOff },
 }: {
   readonly context: Context;
 }): VNode {
@@ -74,7 +74,7 @@ export function LockPage({
           {(found) => <Queue lock={found} />}
         </Card>
       </div>
-      <LockHistory name={name} params={params} />
+      {!isHistoryOff && <LockHistory name={name} params={params} />}
       {intent !== null && (
         <InterveneDialog
           intent={intent}

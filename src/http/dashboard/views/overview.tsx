@@ -1,6 +1,5 @@
 /** The Overview: problems, followed by activity, the most contended locks and recent incidents. */
 import type { VNode } from "preact";
-import { get } from "../api.ts";
 import type { Context } from "../context.ts";
 import { lockId, ownRate, scanLocks } from "../lock-scan.ts";
 import { clock, count, day, duration, sentence } from "../model/format.ts";
@@ -12,6 +11,7 @@ import { SLOW_MS, usePoll } from "../poll.ts";
 import { href } from "../route.ts";
 import { ClusterActivity, TenantActivity } from "./activity.tsx";
 import { Incidents } from "./incidents.tsx";
+import { PatternsSummary } from "./patterns.tsx";
 
 type Props = { readonly context: Context };
 
@@ -29,9 +29,9 @@ export function OverviewPage({ context }: Props): VNode {
       )}
       <div class="columns">
         <LongestQueues context={context} />
-        {!context.isConfined && <Hottest context={context} />}
+        <PatternsSummary context={context} />
       </div>
-      <Incidents context={context} />
+      {!context.isHistoryOff && <Incidents context={context} />}
     </>
   );
 }
@@ -143,49 +143,6 @@ function LongestQueues({ context }: Props): VNode {
             <p class="muted">Only the first {count(locks.length)} queues were compared.</p>
           )}
         </>
-      )}
-    </Card>
-  );
-}
-
-/**
- * Shows the most frequently acquired locks, because briefly held locks rarely appear in a listing.
- */
-function Hottest({ context: { tenant } }: Props): VNode {
-  type Response = {
-    readonly locks: readonly {
-      readonly tenant?: string;
-      readonly db: number;
-      readonly key: string;
-      readonly grants: number;
-    }[];
-  };
-  const hottest = usePoll(
-    tenant,
-    async (signal) =>
-      get<Response>("v1/hottest", { tenant, allTenants: true, escaped: true }, signal),
-    SLOW_MS,
-  );
-  return (
-    <Card
-      title="Most acquired"
-      source={hottest}
-      aside={<span class="muted">One-second sample</span>}
-    >
-      {({ locks }) => (
-        <Table
-          rows={locks}
-          id={lockId}
-          empty="No lock was granted during the sample."
-          columns={[
-            {
-              title: "Lock",
-              kind: "name",
-              cell: (lock) => <ListedLink lock={lock} tenant={tenant} />,
-            },
-            { title: "Grants per second", kind: "number", cell: ({ grants }) => count(grants) },
-          ]}
-        />
       )}
     </Card>
   );

@@ -1,0 +1,232 @@
+/** The lock statistics by name pattern: a sortable view, and its summary for the Overview. */
+import type { VNode } from "preact";
+import type { LockStats, PatternStats } from "../../../admin/lock-stats.ts";
+import { leaseAdvice, missingNodesWarning } from "../../../admin/lock-stats.ts";
+import { get } from "../api.ts";
+import type { Context } from "../context.ts";
+import { brief, count, duration, sentence } from "../model/format.ts";
+import { Card } from "../parts/card.tsx";
+import { paged } from "../parts/pager.tsx";
+import { SearchField } from "../parts/search-field.tsx";
+import { Segments } from "../parts/segments.tsx";
+import { Table, type Column, type Order } from "../parts/table.tsx";
+import { SLOW_MS, usePoll, type Polled } from "../poll.ts";
+import { changeParams, href, lockHref } from "../route.ts";
+
+type Props = { readonly context: Context };
+
+type NumberField = {
+  [Name in keyof PatternStats]: PatternStats[Name] extends number | null ? Name : never;
+}[keyof PatternStats];
+
+const SUMMARY_ROWS = 5;
+
+const COLLATOR = new Intl.Collator("en", { numeric: true });
+
+/** A field's name is also its URL parameter for sorting. */
+const TITLES: ReadonlyMap<NumberField, string> = new Map([
+  ["grants", "Grants"],
+  ["refused", "Refused"],
+  ["waits", "Waits"],
+  ["waitMedianMs", "Wait p50"],
+  ["waitP99Ms", "Wait p99"],
+  ["timedOut", "Timed out"],
+  ["deadlocked", "Deadlocked"],
+  ["holdMedianMs", "Hold p50"],
+  ["holdP99Ms", "Hold p99"],
+  ["leaseMs", "Lease"],
+  ["released", "Released"],
+  ["expired", "Expired"],
+  ["late", "Late"],
+  ["broken", "Broken"],
+  ["lost", "Lost"],
+]);
+
+/** Most applications never queue or break a lock, so these columns appear only with a value. */
+const OPTIONAL: readonly NumberField[] = [
+  ...(["waits", "waitMedianMs", "waitP99Ms", "timedOut", "deadlocked"] as const),
+  ...(["broken", "lost"] as const),
+];
+
+function useStats({ tenant }: Context, hour: boolean): Polled<LockStats> {
+  const query = { tenant, hour, allTenants: true, escaped: true };
+  return usePoll(
+    JSON.stringify(query),
+    async (signal) => get<LockStats>("v1/lock-stats", query, signal),
+    SLOW_MS,
+  );
+}
+
+const idOf = ({ tenant, db, pattern }: PatternStats): string =>
+  JSON.stringify([tenant, db, pattern]);
+
+export function PatternsPage({ context }: Props): VNode {
+  const { tenant, params } = context;
+  const { range, sort = "", search = "" } = params;
+  const stats = useStats(context, range === "1h");
+  const order: Order = {
+    by: sort.replace(/^-/, ""),
+    isDescending: sort.startsWith("-"),
+    change: (by) => {
+      const isDescending = by === order.by ? !order.isDescending : by !== "pattern";
+      changeParams({ sort: `${isDescending ? "-" : ""}${by}`, page: "" }, "replace");
+    },
+  };
+  const ranges = (
+    <Segments
+      label="Time range"
+      choices={["5m", "1h"]}
+      selected={range === "1h" ? "1h" : "5m"}
+      select={(one) => changeParams({ range: one, page: "" }, "replace")}
+    />
+  );
+  const controls = (
+    <div class="controls" role="search">
+      <SearchField
+        label="Search"
+        hint="Part of a pattern"
+        value={search}
+        change={(text) => changeParams({ search: text, page: "" }, "replace")}
+      />
+    </div>
+  );
+  return (
+    <>
+      <h1 class="unseen">Patterns</h1>
+      <Card
+        title={tenant === "" ? "Lock patterns" : `Lock patterns of tenant ${tenant}`}
+        source={stats}
+        aside={ranges}
+        controls={controls}
+      >
+        {(data) => {
+          const found = data.patterns.filter(({ pattern }) => (pattern ?? "").includes(search));
+          const { rows, pager } = paged(sorted(found, order), params);
+          const fields = [...TITLES.keys()].filter(
+            (field) => !OPTIONAL.includes(field) || found.some((row) => Boolean(row[field])),
+          );
+          return (
+            <>
+              <Notes stats={data} tenant={tenant} />
+              <div class="scrolls">
+                <Table
+                  rows={rows}
+                  id={idOf}
+                  order={order}
+                  columns={columnsOf(fields, tenant)}
+                  empty={search === "" ? "No lock activity in this period." : "No pattern matches."}
+                />
+              </div>
+              {pager}
+              <p class="muted">
+                Refused counts attempts on a busy lock. Late counts owners that tried to release or
+                renew after their lease had expired.
+              </p>
+            </>
+          );
+        }}
+      </Card>
+    </>
+  );
+}
+
+export function PatternsSummary({ context }: Props): VNode {
+  const { tenant } = context;
+  return (
+    <Card
+      title="Lock patterns"
+      source={useStats(context, false)}
+      aside={<a href={href("patterns", { tenant })}>All patterns</a>}
+    >
+      {({ patterns }) => (
+        <>
+          <Table
+            rows={patterns.slice(0, SUMMARY_ROWS)}
+            id={idOf}
+            columns={columnsOf(["grants", "holdP99Ms", "leaseMs"], tenant)}
+            empty="No lock activity in the last five minutes."
+          />
+          {patterns.length > 0 && <p class="muted">The last five minutes, warnings first.</p>}
+        </>
+      )}
+    </Card>
+  );
+}
+
+/** Without a column to sort by, the rows keep the server's order. */
+function sorted(rows: PatternStats[], { by, isDescending }: Order): PatternStats[] {
+  const field = [...TITLES.keys()].find((name) => name === by);
+  if (field === undefined && by !== "pattern") return rows;
+  const compare = (one: PatternStats, other: PatternStats): number =>
+    field === undefined
+      ? COLLATOR.compare(one.pattern ?? "", other.pattern ?? "")
+      : (one[field] ?? -1) - (other[field] ?? -1);
+  return rows.toSorted((one, other) => (isDescending ? -1 : 1) * compare(one, other));
+}
+
+function columnsOf(fields: readonly NumberField[], tenant: string): Column<PatternStats>[] {
+  const name = (row: PatternStats): VNode => (
+    <>
+      <PatternLink row={row} tenant={tenant} />
+      {row.warning !== null && <span class="badge warning">lease too short</span>}
+    </>
+  );
+  const numbers = fields.map((field): Column<PatternStats> => ({
+    title: TITLES.get(field) ?? "",
+    kind: "number",
+    sort: field,
+    cell: ({ [field]: value }) => {
+      if (value !== null && field.endsWith("Ms")) return duration(value);
+      return value === null || value === 0 ? (
+        <span class="muted">{value ?? "–"}</span>
+      ) : (
+        count(value)
+      );
+    },
+  }));
+  return [{ title: "Pattern", kind: "name", sort: "pattern", cell: name }, ...numbers];
+}
+
+/** `tenant` is the tenant that the whole list belongs to, or an empty string. */
+function PatternLink({
+  row,
+  tenant,
+}: {
+  readonly row: PatternStats;
+  readonly tenant: string;
+}): VNode {
+  const { pattern, db } = row;
+  const own = row.tenant ?? "";
+  const target = (name: string): string =>
+    /[*\\]/.test(name)
+      ? href("locks", { tenant: own, db: own === "" ? db : "", search: name })
+      : lockHref({ tenant: own, db, key: name });
+  return (
+    <>
+      {pattern === null ? (
+        <span class="muted">All other patterns</span>
+      ) : (
+        <a href={target(pattern)}>
+          <bdi class="text">{brief(pattern)}</bdi>
+        </a>
+      )}
+      {db !== 0 && <span class="badge">database {db}</span>}
+      {own !== tenant && <span class="badge">tenant {own}</span>}
+    </>
+  );
+}
+
+function Notes({ stats, tenant }: { readonly stats: LockStats; readonly tenant: string }): VNode {
+  const missing = missingNodesWarning(stats);
+  const warned = stats.patterns.filter(({ warning }) => warning !== null);
+  return (
+    <>
+      {missing !== null && <p class="note warning">{sentence(missing)}.</p>}
+      {warned.slice(0, SUMMARY_ROWS).map((row) => (
+        <p key={idOf(row)} class="note warning">
+          <PatternLink row={row} tenant={tenant} /> {leaseAdvice(row)}
+        </p>
+      ))}
+    </>
+  );
+}

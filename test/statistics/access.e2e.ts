@@ -1,0 +1,185 @@
+/** Who sees which patterns, and how their names appear, in the command, `paxlock top`, the HTTP API and the metrics. */
+import * as assert from "uvu/assert";
+import type { LockStats } from "../../src/admin/lock-stats.ts";
+import { LOCK_STATS } from "../../src/admin/lock-stats.ts";
+import { NAME_PATTERNS_EXPORTED_MAX, TENANTS_MAX } from "../../src/base/limits.ts";
+import { paxlockCommand, runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
+import type { Paxlock } from "../support/paxlock-process.ts";
+import { freePort } from "../support/ports.ts";
+import type { RespClient } from "../support/resp-client.ts";
+import { suite } from "../support/suite.ts";
+import { startOnTerminal } from "../support/terminal.ts";
+
+type Get = (path: string, user?: string) => Promise<string>;
+
+async function withNode(body: (node: Paxlock, admin: RespClient, get: Get) => Promise<void>) {
+  const port = await freePort();
+  const get: Get = async (path, user) => {
+    const headers = user === undefined ? {} : { authorization: `Bearer ${user}:x` };
+    return (await fetch(`http://127.0.0.1:${port}/${path}`, { headers })).text();
+  };
+  await withPaxlock({ args: ["--http-port", String(port)] }, async (node) =>
+    body(node, await node.client(), get),
+  );
+}
+
+async function logIn(node: Paxlock, name: string, rules: string): Promise<RespClient> {
+  const client = await node.client();
+  assert.is(await client.call("ACL", "SETUSER", name, "on", ">x", ...rules.split(" ")), "OK");
+  assert.is(await client.call("AUTH", name, "x"), "OK");
+  return client;
+}
+
+async function lock(client: RespClient, ...keys: readonly string[]): Promise<void> {
+  await client.pipeline(keys.map((key) => ["SET", key, "me", "NX", "PX", 600_000]));
+}
+
+function namesOf(stats: LockStats | undefined): string[] | undefined {
+  return stats?.patterns.map(({ tenant, db, pattern }) => `${tenant ?? db} ${pattern}`).sort();
+}
+
+async function seenBy(client: RespClient, ...options: readonly string[]) {
+  return namesOf(LOCK_STATS.decode(await client.call("LOCK.STATS", ...options)));
+}
+
+function labelsOf(metrics: string): string[] {
+  return [...metrics.matchAll(/^paxlock_pattern_lease_too_short\{(.*)\}/gm)]
+    .map(([, labels = ""]) => labels)
+    .sort();
+}
+
+const top = (node: Paxlock, ...args: readonly string[]) =>
+  runPaxlock(["top", "--address", `127.0.0.1:${node.port}`, ...args]);
+
+suite("statistics/access", (test) => {
+  test("a user sees only its tenant, and only patterns of which it may read every key", async () => {
+    await withNode(async (node, admin, get) => {
+      for (const name of ["shop", "bank"]) await admin.call("TENANT", "SET", name);
+      const shop = await logIn(node, "shop", "~* +@all tenant=shop");
+      await lock(shop, "order:1", "seat:1", "salary:ann", "cart:1", "gift:1");
+      await lock(await logIn(node, "bank", "~* +@all tenant=bank"), "loan:1");
+      await lock(admin, "job:1");
+      const rules = "~order:* ~seat:1* %W~salary:* ~cart:? ~gift:[^2]* +@all tenant=shop";
+      const clerk = await logIn(node, "clerk", rules);
+      const outsider = await logIn(node, "outsider", "~* +@all -tenant");
+
+      const ofShop = ["cart:*", "gift:*", "order:*", "salary:ann", "seat:*"].map(
+        (one) => `shop ${one}`,
+      );
+      assert.equal(await seenBy(shop, "ALL"), ofShop);
+      assert.equal(await seenBy(clerk, "ALL", "HOUR"), ["shop order:*"]);
+      assert.equal(await seenBy(outsider, "ALL"), ["0 job:*"]);
+      assert.equal(await seenBy(admin), ["0 job:*"]);
+      assert.equal(await seenBy(admin, "ALL"), ["0 job:*", "bank loan:*", ...ofShop]);
+      const overHttp = async (query: string, user?: string) =>
+        namesOf(JSON.parse(await get(`v1/lock-stats?${query}`, user)) as LockStats);
+      assert.equal(await overHttp("allTenants=true", "clerk"), ["shop order:*"]);
+      assert.equal(await overHttp("allTenants=true&tenant=bank"), ["bank loan:*"]);
+      assert.match(await get("v1/lock-stats?tenant=bank", "shop"), "NOPERM");
+      assert.equal((await top(node, "--tenant", "bank")).stdout.match(/\S+:\S+/g), ["loan:*"]);
+    });
+  });
+
+  test("the metrics hide the names that the user may not read", async () => {
+    await withNode(async (node, admin, get) => {
+      await lock(admin, "job:1", "secret:1", "private:1");
+      const users = {
+        old: "+info",
+        reader: "+info +@read",
+        app: "~job:* +info +lock.stats",
+        prometheus: "+info +lock.stats",
+      };
+      const seen: Record<string, unknown> = {};
+      for (const [name, rules] of Object.entries(users)) {
+        await logIn(node, name, rules);
+        const labels = (await get("metrics", name)).match(/(?<=pattern=")[^"]*/g);
+        seen[name] = [...new Set(labels)].sort();
+      }
+
+      assert.equal(seen, {
+        old: ["[hidden]"],
+        reader: ["[hidden]"],
+        app: ["[hidden]", "job:*"],
+        prometheus: ["job:*", "private:*", "secret:*"],
+      });
+    });
+  });
+
+  test("a tenant does not inherit the patterns of a deleted one", async () => {
+    await withNode(async (node, admin) => {
+      // With all databases taken, the new tenant must get that of the deleted one.
+      const names = Array.from({ length: TENANTS_MAX }, (_, index) => `tenant${index}`);
+      await admin.pipeline(names.map((name) => ["TENANT", "SET", name]));
+      await lock(await logIn(node, "old", "~* +@all tenant=tenant0"), "secret:1");
+      await admin.call("ACL", "DELUSER", "old");
+      await admin.call("TENANT", "DEL", "tenant0");
+      assert.is(await admin.call("TENANT", "SET", "shop"), "OK");
+      const shop = await logIn(node, "shop", "~* +@all tenant=shop");
+      await lock(shop, "order:1");
+
+      assert.equal(await seenBy(shop), ["shop order:*"]);
+    });
+  });
+
+  test("hostile names stay text, and the metrics have a limit", async () => {
+    await withNode(async (node, admin, get) => {
+      await lock(admin, '\x1b]x;"a"}\n\xff\xe2\x80\xae:1', "[other]");
+
+      const { stdout } = await top(node);
+      assert.match(stdout, '\\x1b\\\\]x;"a"}\\x0a\\xff\\xe2\\x80\\xae:*');
+      assert.match(stdout, /^[ -~\n]*$/);
+      assert.equal(labelsOf(await get("metrics")), [
+        'tenant="",db="0",pattern="\\\\\\\\[other\\\\\\\\]"',
+        'tenant="",db="0",pattern="\\\\x1b\\\\\\\\]x;\\"a\\"}\\\\x0a\\\\xff\\\\xe2\\\\x80\\\\xae:*"',
+      ]);
+      for (const db of [1, 2]) {
+        await admin.call("SELECT", db);
+        await lock(admin, ...Array.from({ length: 90 }, (_, length) => "x".repeat(length)));
+      }
+      assert.is(labelsOf(await get("metrics")).length, NAME_PATTERNS_EXPORTED_MAX);
+    });
+  });
+
+  test("paxlock top sorts and limits its rows, and rejects invalid options", async () => {
+    await withNode(async (node, admin) => {
+      assert.is((await top(node)).stdout, "No lock activity in the last 5 minutes.\n");
+      await lock(admin, "busy:1", "busy:2", "busy:3", "busy:4", "contended:1", "contended:1");
+      await admin.call("SELECT", 3);
+      await lock(admin, "elsewhere:1");
+      const shown = async (...args: string[]) =>
+        (await top(node, ...args)).stdout.match(/\w+:\*|\d+ more/g);
+
+      assert.equal(await shown(), ["busy:*", "contended:*", "elsewhere:*"]);
+      assert.equal(await shown("--sort", "refused", "--limit", "1"), ["contended:*", "2 more"]);
+      assert.equal(await shown("--db", "3", "--hour"), ["elsewhere:*"]);
+      assert.is((await top(node, "--sort", "name")).code, 2);
+      assert.match((await top(node, "--tenant", "nobody")).stderr, "nobody");
+    });
+  });
+
+  test("--lock-stats no turns the statistics off", async () => {
+    await withPaxlock({ args: ["--lock-stats", "no"] }, async (node) => {
+      const { code, stderr } = await top(node);
+      assert.equal([code, /lock statistics are off/.test(stderr)], [1, true]);
+    });
+  });
+});
+
+suite(
+  "statistics/access: on a terminal",
+  (test) => {
+    test("paxlock top keeps its table up to date", async () => {
+      await withNode(async (node, admin) => {
+        const screen = startOnTerminal(paxlockCommand(["top", "--port", String(node.port)]));
+        try {
+          await screen.until(() => screen.stdout.includes("No lock activity") || null);
+          await lock(admin, "job:1");
+          await screen.until(() => screen.stdout.includes("job:*") || null);
+        } finally {
+          await screen.end("SIGKILL");
+        }
+      });
+    });
+  },
+  { needs: "script" },
+);
