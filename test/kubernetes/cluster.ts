@@ -89,7 +89,12 @@ export class Namespace {
       );
       throw thrown;
     }
-    await sh(`kubectl delete namespace ${namespace.name} --timeout ${LIMIT}`);
+    // Kubernetes removes the namespace itself only after half of the pods' grace period.
+    await sh(`kubectl delete namespace ${namespace.name} --wait=false`);
+    await until(
+      "the nodes have stopped",
+      async () => (await namespace.pods("paxlock")).length === 0,
+    );
   }
 
   /** Runs a shell script whose `kubectl` and `helm` use this namespace. */
