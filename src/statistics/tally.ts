@@ -68,6 +68,7 @@ export class Tally implements TallyData {
   }
 }
 
-export function activityOf(counts: Readonly<Counts>): number {
-  return COUNTS.reduce((sum, name) => sum + counts[name], 0);
+/** Includes the waits, because a cancelled one has no other count. */
+export function activityOf(tally: Tally): number {
+  return COUNTS.reduce((sum, name) => sum + tally[name], tally.waits.count);
 }

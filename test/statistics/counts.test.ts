@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import { DATABASES } from "../../src/base/limits.ts";
 import { leaseWarning } from "../../src/statistics/lease-warning.ts";
 import { commandOf } from "../machine/locks/command-rig.ts";
-import { renewing, SHARED, WAIT } from "../machine/locks/lock-rig.ts";
+import { ending, renewing, SHARED, WAIT } from "../machine/locks/lock-rig.ts";
 import { newEngine } from "../script/script-fixture.ts";
 import { suite } from "../support/suite.ts";
 import { rowsOf, StatisticsRig } from "./statistics-rig.ts";
@@ -53,6 +53,16 @@ suite("statistics/counts", (test) => {
     const { waits } = rig.row().recent;
     assert.equal(rig.counts(), { grants: 4, refused: 1, released: 1, timedOut: 1, deadlocked: 1 });
     assert.equal([waits.count, waits.longestMs], [2, 400]);
+  });
+
+  test("the wait of a client that gives up counts with its length", () => {
+    const rig = new StatisticsRig(0);
+    rig.acquire("job:1", "a", { ttlMs: 100 * MINUTE_MS });
+    rig.acquire("job:1", "b", { waitMs: 100 * MINUTE_MS });
+    rig.after(80 * MINUTE_MS).apply(ending("of b", 0));
+
+    const { waits } = rig.row().recent;
+    assert.equal([waits.count, waits.longestMs], [1, 80 * MINUTE_MS]);
   });
 
   test("each holder of a hash or sorted set counts", () => {

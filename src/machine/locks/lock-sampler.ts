@@ -53,8 +53,9 @@ export class LockSampler {
 
   /** A polling client's place also ends when it has only tried once, so that is no failed wait. */
   denied(kind: DenialKind, lock: Key, waiter: Waiter): void {
-    if (kind === "cancelled" || waiter instanceof Place) return;
-    this.samples.add(kind === "rejected" ? "refused" : kind, lock.db, lock.key);
+    if (waiter instanceof Place) return;
+    if (kind !== "cancelled")
+      this.samples.add(kind === "rejected" ? "refused" : kind, lock.db, lock.key);
     this.waited(lock, waiter);
   }
 
