@@ -40,6 +40,7 @@ class Lock:
         self.key: str = self._keys[0]
         self.token = 0
         self.tokens: dict[str, int] = {}
+        self._tokens: dict[str, int] = {}
         self.lost = threading.Event()
         self._name = ", ".join(map(str, self._keys))
         # Observers in every language remove this suffix from a candidate's name.
@@ -169,7 +170,8 @@ class Lock:
         if grant is None:
             return False
         tokens = [token for _, token in grant[0]] if len(keys) > 1 else [grant[0]]
-        self.token, self.tokens = int(tokens[0]), dict(zip(keys, map(int, tokens)))
+        self._tokens = dict(zip(keys, map(int, tokens)))
+        self.token, self.tokens = int(tokens[0]), dict(self._tokens)
         self._accept(grant[1], attempt.sent)
         return True
 
@@ -177,7 +179,7 @@ class Lock:
         self._deadline = sent + (remaining_ms * 0.99 - 2) / 1000  # Allows for drift and rounding.
 
     def _renew(self, limit: float) -> bool:
-        commands = (["LOCK.RENEW", key, self._owner, self._ttl_ms, "TOKEN", self.tokens[key]] for key in self._keys)
+        commands = (["LOCK.RENEW", key, self._owner, self._ttl_ms, "TOKEN", self._tokens[key]] for key in self._keys)
         replies, attempt = self._requester.send(limit, *commands)
         if None in replies:
             return False
@@ -203,7 +205,7 @@ class Lock:
         self._end("the lock was released", is_loss=False)
         with suppress(Unavailable):  # The lease then expires.
             limit = time.monotonic() + _RELEASE_TIME
-            commands = (["LOCK.RELEASE", key, self._owner, "TOKEN", self.tokens[key]] for key in self._keys)
+            commands = (["LOCK.RELEASE", key, self._owner, "TOKEN", self._tokens[key]] for key in self._keys)
             replies, attempt = self._requester.send(limit, *commands, is_cleanup=True)
             if was_held and 0 in replies and not attempt.is_retry:
                 self._reason = _GONE
