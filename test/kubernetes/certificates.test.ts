@@ -94,6 +94,17 @@ suite("kubernetes/certificates", (test) => {
     await secrets.replaceCa();
   });
 
+  test("a lost CA is not silently replaced, and its certificate is enough to continue", async () => {
+    const secrets = new Secrets();
+    await secrets.sync();
+    secrets.putSecret("ca");
+    assert.match((await secrets.sync()) ?? "", 'has lost the CA "a"');
+    assert.ok(secrets.trust(secrets.certificate));
+    secrets.putSecret("ca", { "a.crt": secrets.secret("tls", "ca.crt") });
+    assert.is(await secrets.sync(), null);
+    await secrets.replaceCa();
+  });
+
   test("a certificate from elsewhere stays, and its CA can be replaced", async () => {
     const secrets = new Secrets();
     const authority = await newAuthority();

@@ -41,6 +41,13 @@ export async function syncCertificates(
     });
   }
   const issued = JSON.parse(tls.get("issued") ?? "null") as Issued | null;
+  const lost = issued?.authorities.find((name) => store.get(`${name}.crt`) === undefined);
+  // A new CA under that name would replace the one that has signed the pods' certificate.
+  if (lost !== undefined) {
+    throw new UsageError(
+      `the Secret ${storeName.name} has lost the CA "${lost}"; restore that Secret, or copy the CA from ca.crt in the Secret ${settings.trust.name} to its key ${lost}.crt`,
+    );
+  }
   const changesCas = issued !== null && issued.authorities.join() !== authorities.join();
   if (changesCas) {
     checkStep(issued.authorities, authorities);
