@@ -251,6 +251,8 @@ suite(
         [{ options: { bootstrap: true } }, /options.bootstrap is reserved/],
         [{ apps: { default: {} } }, /default/],
         [{ apps: { a: { limits: { lock: 1 } } } }, /lock/],
+        [{ apps: { a_b: {}, "A-b": {} } }, /A-b and a_b would share the Secret/],
+        [{ apps: { Prometheus: {} }, monitoring: { podMonitor: true } }, /would share the Secret/],
         [{ podLabels: { app: "other" } }, /podLabels/],
         [{ tls: { secret: "a", issuerRef: { name: "b" } } }, /only one of/],
       ] as const) {

@@ -15,7 +15,12 @@ kind: Secret
   annotations: {{ include "paxlock.keep" $ }}
 ---
 {{- end }}
+{{- $owners := dict }}
 {{- range $settings.users }}
+{{- /* Sidecars that shared a Secret would log in to the wrong tenant. */}}
+{{- $key := printf "%s/%s" .secret.namespace .secret.name }}
+{{- if hasKey $owners $key }}{{ fail (printf "the users %s and %s would share the Secret %s; rename one in apps" (get $owners $key) .name $key) }}{{ end }}
+{{- $_ := set $owners $key .name }}
 {{- $metadata := dict "name" .secret.name "namespace" .secret.namespace "labels" (include "paxlock.labels" $ | fromYaml) }}
 {{- $role := printf "%s-sync-%s" $name .secret.name }}
 apiVersion: v1
