@@ -68,9 +68,9 @@ suite("kubernetes/users", (test) => {
       assert.match(await limits(), "locks,7,waiters,10000,");
       assert.match(
         fake.secret("billing", "agent.conf"),
-        /^user billing$[^]*^cluster-identity \w+$/m,
+        /^user billing$[^]*^follow-nodes yes$[^]*^cluster-identity \w+$/m,
       );
-      assert.match(String(await request("ACL", "GETUSER", "prometheus")), "-@all +info,");
+      assert.match(String(await request("ACL", "GETUSER", "prometheus")), "-@all +info +lock.stats,");
       assert.equal(await passwordRules(request, "billing"), [
         passwordRule(fake.secret("billing", "password")),
       ]);

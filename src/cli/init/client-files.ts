@@ -10,6 +10,9 @@ export const SCRAPE_FILE = "scrape.yaml";
 /** The name of both the user and its directory. */
 export const PROMETHEUS = "prometheus";
 
+/** The ACL rules of that user. */
+export const PROMETHEUS_RULES = ["+info", "+lock.stats"];
+
 export const APP_NAME = "[A-Za-z0-9][A-Za-z0-9_-]{0,63}";
 
 export function appDirectory(name: string): string {
@@ -30,7 +33,7 @@ export function passwordFiles(user: string, password: string): Files {
   const files = { password: `${password}\n` };
   if (user !== PROMETHEUS) return files;
   const command = `# Creates a user that can read the metrics and their lock name patterns, but no keys. Run: paxlock call < create-user.txt
-ACL SETUSER ${PROMETHEUS} reset on ${passwordRule(password)} +info +lock.stats
+ACL SETUSER ${PROMETHEUS} reset on ${passwordRule(password)} ${PROMETHEUS_RULES.join(" ")}
 `;
   return { ...files, "create-user.txt": command };
 }

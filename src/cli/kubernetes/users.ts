@@ -7,6 +7,7 @@ import {
   agentConfiguration,
   newPassword,
   passwordRule,
+  PROMETHEUS_RULES,
   withIdentity,
 } from "../init/client-files.ts";
 import { checkAgents } from "../init/old-passwords.ts";
@@ -53,7 +54,7 @@ export async function applyUsers(api: Api, request: Request, settings: Settings)
     const { name, limits } = user;
     await currentPassword(api, user);
     if (limits !== null) await request("TENANT", "SET", name, ...limitWords(limits));
-    const rules = limits === null ? ["+info"] : ["~*", "&*", "+@all", `tenant=${name}`];
+    const rules = limits === null ? PROMETHEUS_RULES : ["~*", "&*", "+@all", `tenant=${name}`];
     const secret = await applyPassword(api, request, user, ["on", ...rules]);
     if (limits === null) {
       await secret.update({ username: name });
