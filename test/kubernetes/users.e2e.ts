@@ -70,7 +70,10 @@ suite("kubernetes/users", (test) => {
         fake.secret("billing", "agent.conf"),
         /^user billing$[^]*^follow-nodes yes$[^]*^cluster-identity \w+$/m,
       );
-      assert.match(String(await request("ACL", "GETUSER", "prometheus")), "-@all +info +lock.stats,");
+      assert.match(
+        String(await request("ACL", "GETUSER", "prometheus")),
+        "-@all +info +lock.stats,",
+      );
       assert.equal(await passwordRules(request, "billing"), [
         passwordRule(fake.secret("billing", "password")),
       ]);
@@ -88,6 +91,16 @@ suite("kubernetes/users", (test) => {
         String(await request("TENANT", "CALL", "billing", "LOCK.INFO", "job")),
         /\bholder\b/,
       );
+    }));
+
+  test("an application of another cluster gets no user, and keeps its files", () =>
+    withNode(async (request, fake) => {
+      const text = `user billing\ncluster-identity ${"a".repeat(32)}\n`;
+      fake.putSecret("billing", { "agent.conf": text });
+      const outcome = await applyUsers(fake.api, request, settingsOf([BILLING])).catch(String);
+      assert.match(String(outcome), "the Secret billing belongs to another cluster");
+      assert.is(fake.secret("billing", "agent.conf"), text);
+      assert.equal(await request("ACL", "USERS"), ["default"]);
     }));
 
   test("the cluster accepts the password in each Secret throughout an interrupted change, and then only that one", () =>

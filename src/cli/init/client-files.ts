@@ -93,6 +93,11 @@ follow-nodes yes
 
 const IDENTITY_LINE = new RegExp(`^[ \\t]*${IDENTITY_DIRECTIVE}[ \\t].*$`, "im");
 
+/** Returns the identity that an agent's configuration names. */
+export function identityIn(configuration: string): string | undefined {
+  return IDENTITY_LINE.exec(configuration)?.[0].trim().split(/\s+/)[1];
+}
+
 /** Sets the cluster's identity in an agent's configuration. */
 export function withIdentity(configuration: string, identity: string): string {
   const line = `${IDENTITY_DIRECTIVE} ${identity}`;

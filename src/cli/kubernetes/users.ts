@@ -5,6 +5,7 @@
 import { AGENT_CONF } from "../init/agent-units.ts";
 import {
   agentConfiguration,
+  identityIn,
   newPassword,
   passwordRule,
   PROMETHEUS_RULES,
@@ -47,8 +48,10 @@ export async function applyUsers(api: Api, request: Request, settings: Settings)
   const record = async (names: readonly string[]): Promise<void> =>
     (await readAdmin()).update({ [MANAGED]: [...new Set(names)].join(" ") });
   const names = users.map(({ name }) => name);
-  for (const user of users)
+  for (const user of users) {
+    await checkCluster(api, request, user);
     if (!managed.includes(user.name)) await checkTakeover(api, request, user);
+  }
   await record([...managed, ...names]);
   for (const user of users) {
     const { name, limits } = user;
@@ -125,6 +128,20 @@ async function wantedPassword(
   const password = passwordIn(await Secret.read(api, source));
   if (password === "") throw new CommandFailed(`the Secret ${source.name} has no key "password"`);
   return password;
+}
+
+/**
+ * Rejects with `CommandFailed` if the application belongs to another cluster. Its Secret outlives the records of the
+ * founding pods if Paxlock's namespace is deleted, and the empty cluster that follows would grant its locks again.
+ */
+async function checkCluster(api: Api, request: Request, { secret }: User): Promise<void> {
+  const named = identityIn((await Secret.read(api, secret)).get(AGENT_CONF) ?? "");
+  if (named === undefined) return;
+  const cluster = await identityOf(request);
+  if (cluster !== undefined && [cluster.identity, ...cluster.predecessors].includes(named)) return;
+  throw new CommandFailed(
+    `the Secret ${secret.name} belongs to another cluster (${named}), whose locks and tokens this one does not have; restore a backup of it, or stop the application and remove the key ${AGENT_CONF} from that Secret`,
+  );
 }
 
 /** Rejects with `UsageError` if the user was created by hand, and managing it would harm its clients. */
