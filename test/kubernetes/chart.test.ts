@@ -255,6 +255,8 @@ suite(
         [{ apps: { Prometheus: {} }, monitoring: { podMonitor: true } }, /would share the Secret/],
         [{ podLabels: { app: "other" } }, /podLabels/],
         [{ tls: { secret: "a", issuerRef: { name: "b" } } }, /only one of/],
+        [{ tls: { secret: "a", extraHosts: ["b"] } }, /tls.extraHosts has no effect/],
+        [{ tls: { secret: "a", authorities: ["b", "c"] } }, /use tls.caSecret/],
       ] as const) {
         assert.throws(() => render(values), message);
       }

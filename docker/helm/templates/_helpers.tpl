@@ -117,6 +117,8 @@ resources:
 {{- define "paxlock.tlsSecret" -}}
 {{- $tls := .Values.tls }}
 {{- if and $tls.secret $tls.issuerRef }}{{ fail "set only one of tls.secret and tls.issuerRef" }}{{ end }}
+{{- if and $tls.secret $tls.extraHosts }}{{ fail "tls.extraHosts has no effect with tls.secret; add the names to that certificate" }}{{ end }}
+{{- if and (or $tls.secret $tls.issuerRef) (gt (len $tls.authorities) 1) }}{{ fail "tls.authorities lists the chart's own CAs; with your own certificate, use tls.caSecret" }}{{ end }}
 {{- if and $tls.caSecret (not (or $tls.secret $tls.issuerRef)) }}{{ fail "tls.caSecret needs tls.secret or tls.issuerRef" }}{{ end }}
 {{- $tls.secret | default (printf "%s-%s" (include "paxlock.name" .) (ternary "tls" "cert-manager" (empty $tls.issuerRef))) }}
 {{- end }}
