@@ -338,7 +338,7 @@ class ModelRun {
       needsLink: (stream: Stream) => stream.attach(this.#createLink()),
       waits: ignore,
       listens: ignore,
-      isCurrent: () => true,
+      keepsStreams: () => true,
       isInOutage: () => false,
       closed: () => (this.#isClosed = true),
     };
