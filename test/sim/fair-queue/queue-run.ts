@@ -131,6 +131,7 @@ export class QueueRun {
       commandBytes: 0,
       isReadFirst: false,
       holdBack: (command: () => void) => (input.release = command),
+      queuesFairly: (): void => undefined,
       release: (): void => undefined,
     };
     const session = { db, user: String(load.flow), usesData: true, lastCommand };
