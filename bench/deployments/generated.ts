@@ -55,7 +55,7 @@ export function generatedDeployment({ alwaysChoose = false } = {}): Servers {
       await outputOf(onHostOf(present(all[0], "there is a member"), create));
       const agents: AgentProcess[] = [];
       for (const member of all) {
-        // An agent keeps its state beside its configuration.
+        // An agent stores its state in the directory of its configuration.
         const file = join(directory, `agent-${member.id}`, "agent.conf");
         cpSync(join(directory, "app-shop"), dirname(file), { recursive: true });
         const chooses = alwaysChoose || member.host !== LOOPBACK;

@@ -16,7 +16,7 @@ export interface Nodes {
   readonly current: Link<Stream>;
   /** Returns the links to ready nodes that respond, in the order of preference. */
   usable(): readonly Link<Stream>[];
-  /** Returns the links that may become usable. A null stands for an address that has yet to answer. */
+  /** Returns the links that may become usable. Null means an address that has not replied yet. */
   possible(): readonly (Link<Stream> | null)[];
 }
 

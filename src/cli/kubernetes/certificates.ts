@@ -6,7 +6,7 @@ import type { Api } from "./api.ts";
 import { Secret } from "./secret.ts";
 import type { CertificateSettings, SyncSettings } from "./settings.ts";
 
-/** What the nodes' Secret records about its certificate, under the key `issued`. */
+/** The settings with which the nodes' certificate was issued. Their Secret stores them under the key `issued`. */
 interface Issued extends Omit<CertificateSettings, "store"> {
   /** When the CAs were last changed, or 0. */
   readonly changedMs: number;
