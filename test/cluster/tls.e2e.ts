@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "node:tls";
 import { Cluster, Redis } from "ioredis";
-import Redlock from "redlock5";
+import Redlock, { ExecutionError } from "redlock5";
 import * as assert from "uvu/assert";
 import { createClient } from "../../src/client/index.ts";
 import type { TlsFiles } from "../../src/base/tls-settings.ts";
@@ -50,6 +50,12 @@ suite(
             ...{ sentinels: places("sentinel"), name: "locks" },
             ...{ enableTLSForSentinelMode: true, sentinelTLS: tls, tls },
           });
+          const servers = places("redlock").map((place) => new Redis({ ...place, tls }));
+          using _ = {
+            [Symbol.dispose]() {
+              for (const each of [inCluster, bySentinel, ...servers]) each.disconnect();
+            },
+          };
           for (let index = 0; index < 6; index += 1) {
             await inCluster.set(`k${index}`, `v${index}`, "PX", 600_000, "NX");
             assert.is(await bySentinel.get(`k${index}`), `v${index}`);
@@ -65,18 +71,15 @@ suite(
           await lock.release();
           assert.is(await bySentinel.set("job", "you", "PX", 1_000, "NX"), "OK");
 
-          const servers = places("redlock").map((place) => new Redis({ ...place, tls }));
           const [one, other] = [new Redlock(servers), new Redlock(servers, { retryCount: 0 })];
           for (const redlock of [one, other]) redlock.on("error", () => undefined);
           const held = await one.acquire(["other job"], 60_000);
-          const refused = await other.acquire(["other job"], 60_000).then(
-            () => false,
-            () => true,
-          );
-          assert.ok(refused, "two hold the lock");
+          const refusal = await other.acquire(["other job"], 60_000).catch((thrown) => thrown);
+          assert.instance(refusal, ExecutionError, "two hold the lock");
+          // The library returns after two replies. A third vote would take the lock again after the release.
+          await Promise.all([...held.attempts, ...refusal.attempts]);
           await held.release();
           await (await other.acquire(["other job"], 60_000)).release();
-          for (const each of [inCluster, bySentinel, ...servers]) each.disconnect();
         });
       });
     });

@@ -71,6 +71,8 @@ declare module "redlock5" {
     readonly value: string;
     /** In ms since the epoch. */
     readonly expiration: number;
+    /** Each resolves when all servers have replied. */
+    readonly attempts: readonly Promise<ExecutionStats>[];
     extend(leaseMs: number): Promise<Lock>;
     release(): Promise<unknown>;
   }
