@@ -25,6 +25,8 @@ export type TestRecord =
       readonly suite: string;
       readonly title: string;
       readonly outcome: "passed" | "failed" | "skipped";
+      /** The error in one line. The process's output may lack it, or bury it. */
+      readonly cause?: string;
     };
 
 const path = process.env["PAXLOCK_TEST_RESULTS"];
@@ -73,7 +75,8 @@ export class Tally {
       this.timeoutMs = Math.max(this.timeoutMs, entry.timeoutMs);
     } else if (entry.kind === "test") {
       this[entry.outcome] += 1;
-      if (entry.outcome === "failed") this.failures.push(`${entry.suite}: ${entry.title}`);
+      const cause = entry.cause === undefined ? "" : `\n        ${entry.cause}`;
+      if (entry.outcome === "failed") this.failures.push(`${entry.suite}: ${entry.title}${cause}`);
     }
   }
 

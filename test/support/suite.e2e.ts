@@ -115,6 +115,12 @@ suite(
       assert.is(output.match(/^\d+ passed, \d+ failed/gm)?.length, 1);
     });
 
+    test("the list of failures has the error and its place", async () => {
+      const { output } = await endToEnd("fails");
+
+      assert.match(output, /^Failures:\n.*\n +\S.* \(at test\/support\/\S*fails\S*:\d+\)$/m);
+    });
+
     test("the runner exits with code 0 when all tests pass", async () => {
       const { code, lastLine } = await unit("passes");
 

@@ -69,18 +69,18 @@ export function suite(
     }
     entry.declared += 1;
     inner(title, async () => {
-      let outcome: "passed" | "failed" = "failed";
+      let result: { outcome: "passed" | "failed"; cause?: string } = { outcome: "passed" };
       try {
         if (missing.length > 0) throw new Error(missing.join(", "));
         const isLast = entry.settled + 1 === entry.declared;
         await (isLast ? withCleanUps : withDeadline)(body, timeoutMs);
-        outcome = "passed";
       } catch (thrown) {
+        result = { outcome: "failed", cause: causeOf(thrown) };
         entry.errors.push(thrown);
         throw thrown instanceof Error ? thrown : new Error(`threw ${inspect(thrown)}`);
       } finally {
         entry.settled += 1;
-        record({ kind: "test", suite: name, title, outcome });
+        record({ kind: "test", suite: name, title, ...result });
       }
     });
   };
@@ -93,6 +93,13 @@ export function suite(
   if (skipAll) console.log(`suite "${name}" skipped: ${unavailable ?? missing.join(", ")}`);
   record({ kind: "suite", suite: name, declared: entry.declared + skipped, timeoutMs });
   inner.run();
+}
+
+/** Returns the first line of an error, and its first place in a test. */
+function causeOf(thrown: unknown): string {
+  const { message, stack = "" } = thrown instanceof Error ? thrown : new Error(inspect(thrown));
+  const [place = "an unknown place"] = /(?<=^ +at .*\/)test\/[^\s:]+:\d+/m.exec(stack) ?? [];
+  return `${message.split("\n", 1).join().slice(0, 300)} (at ${place})`;
 }
 
 /** Runs `body` and every clean-up, and throws the first error. */
