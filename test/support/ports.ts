@@ -1,5 +1,6 @@
 /** TCP ports for servers under test. */
-import { createServer } from "node:net";
+import { once } from "node:events";
+import { createServer, type Server } from "node:net";
 import { CORE_PAIRS } from "./cores.ts";
 import { until } from "./until.ts";
 
@@ -10,14 +11,27 @@ const given = new Set<number>();
 const FIRST = 10_000;
 const COUNT = 22_000;
 
-/** Concurrent test processes use disjoint ports: each gets 20 of every `PERIOD`. */
-const PERIOD = 100 * 2 ** Math.ceil(Math.log2(CORE_PAIRS));
-const OFFSET = (20 * Number(process.env["PAXLOCK_TEST_LANE"] ?? 0)) % PERIOD;
+/** Concurrent test processes use disjoint ports, also across checkouts: each lane has `WIDTH` of every `PERIOD`. */
+const LANES = CORE_PAIRS > 2 ? 20 : 10;
+const WIDTH = 20;
+const PERIOD = LANES * WIDTH;
+
+const below = (bound: number): number => Math.floor(Math.random() * bound);
+
+let ownLane: Promise<number> | undefined;
+
+/** A process owns a lane while it listens on that lane's port below `FIRST`. If all are taken, it shares one. */
+async function claimLane(): Promise<number> {
+  for (let lane = 0; lane < LANES; lane += 1) {
+    if ((await listen(FIRST - 1 - lane))?.unref() !== undefined) return lane;
+  }
+  return below(LANES);
+}
 
 /** The first of `count` ports in a row, below `end`. */
-function draw(count: number, end: number): number {
-  const below = (bound: number): number => Math.floor(Math.random() * bound);
-  return FIRST + PERIOD * below((end - FIRST) / PERIOD) + OFFSET + below(Math.max(1, 21 - count));
+async function draw(count: number, end: number): Promise<number> {
+  const start = FIRST + WIDTH * (await (ownLane ??= claimLane()));
+  return start + PERIOD * below((end - FIRST) / PERIOD) + below(Math.max(1, WIDTH + 1 - count));
 }
 
 /**
@@ -26,7 +40,7 @@ function draw(count: number, end: number): number {
  */
 export async function freePort(): Promise<number> {
   for (;;) {
-    const port = draw(1, FIRST + COUNT);
+    const port = await draw(1, FIRST + COUNT);
     if (given.has(port) || !(await isFree(port))) continue;
     given.add(port);
     return port;
@@ -39,7 +53,7 @@ export async function freePort(): Promise<number> {
  */
 export async function freePortRange(count: number, distance: number): Promise<number> {
   for (;;) {
-    const first = draw(count, FIRST + COUNT - distance);
+    const first = await draw(count, FIRST + COUNT - distance);
     const ports = Array.from({ length: count }, (_, step) => [
       first + step,
       first + step + distance,
@@ -56,16 +70,17 @@ export async function untilFree(port: number, limitMs: number): Promise<void> {
   await until(`port ${port} is free`, async () => isFree(port), limitMs);
 }
 
-function isFree(port: number): Promise<boolean> {
-  const server = createServer();
-  return new Promise((resolve) => {
-    server.once("error", () => {
-      resolve(false);
-    });
-    server.listen(port, "127.0.0.1", () => {
-      server.close(() => {
-        resolve(true);
-      });
-    });
-  });
+async function isFree(port: number): Promise<boolean> {
+  const server = await listen(port);
+  if (server !== null) await once(server.close(), "close");
+  return server !== null;
+}
+
+/** Returns null if the port is in use. */
+function listen(port: number): Promise<Server | null> {
+  const server = createServer((socket) => socket.destroy());
+  return once(server.listen(port, "127.0.0.1"), "listening").then(
+    () => server,
+    () => null,
+  );
 }

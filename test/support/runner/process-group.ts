@@ -8,8 +8,6 @@ const pollMs = 100;
 const leftoverLimitMs = 6_000;
 
 const groups = new Set<number>();
-/** The lane numbers of the running processes. `ports.ts` gives each lane its own ports. */
-const busyLanes = new Set<number>();
 
 export function killAllGroups(): void {
   for (const group of groups) killGroup(group);
@@ -44,9 +42,6 @@ interface Command {
 /** Runs `node <args>` in a process group of its own, its output in a file. */
 export async function runNode(command: Command): Promise<Ended> {
   const { args, output, results, watch, node = process.execPath } = command;
-  let lane = 0;
-  while (busyLanes.has(lane)) lane += 1;
-  busyLanes.add(lane);
   const fd = openSync(output, "a");
   const child = spawn(node, args, {
     cwd: root,
@@ -58,7 +53,6 @@ export async function runNode(command: Command): Promise<Ended> {
       // With this variable, every Node process parses all root certificates at startup, which takes up to 100 ms.
       ...(command.isOnline !== true && { NODE_EXTRA_CA_CERTS: undefined }),
       PAXLOCK_TEST_RESULTS: results,
-      PAXLOCK_TEST_LANE: String(lane),
       FORCE_COLOR: "0",
     },
   });
@@ -80,7 +74,6 @@ export async function runNode(command: Command): Promise<Ended> {
   const left = ended.killed === null ? await leftovers(group) : [];
   killGroup(group);
   groups.delete(group);
-  busyLanes.delete(lane);
   return left.length === 0 ? ended : { ...ended, killed: `left running: ${left.join(", ")}` };
 }
 
