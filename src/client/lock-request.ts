@@ -16,6 +16,7 @@ import { NotAcquiredError, RefusedError, TooManyWaitsError } from "./errors.ts";
 import { classify, isTemporary } from "./failures.ts";
 import type { LeaseSpan } from "./lease.ts";
 import type { AcquireSettings } from "./options.ts";
+import { withdraw } from "./release.ts";
 import { longestLease, renewAll } from "./renewal.ts";
 import { readGrant, readGrants } from "./replies.ts";
 import type { Command, TimedReply } from "./attempts.ts";
@@ -243,8 +244,13 @@ export class LockRequest {
       if (longestMs === Infinity) throw thrown;
       return renew(longestMs);
     });
-    const span = await unlessAborted(renewed, this.#stop.signal);
-    return span === null ? null : { tokens, session: null, ...span };
+    const { signal } = this.#stop;
+    const span = await unlessAborted(renewed, signal);
+    if (span !== null) return { tokens, session: null, ...span };
+    // Waiting for the lost key while holding the others could deadlock.
+    if (keys.length > 1)
+      await unlessAborted(withdraw(acquisition, { timeoutMs: withinMs, signal }), signal);
+    return null;
   }
 
   #deny(): never {

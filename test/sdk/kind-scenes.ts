@@ -135,9 +135,7 @@ export function kindScenes(test: Test): void {
             relay.withholds = null;
 
             await untilQueued(observer, second, 1);
-            // The TypeScript client lets the other key expire.
-            if (driver.language !== "typescript")
-              assert.equal((await observer.info(first))?.holders, [], job.name);
+            assert.equal((await observer.info(first))?.holders, [], job.name);
             await next.release();
             await takeTurns([job]);
           }),
