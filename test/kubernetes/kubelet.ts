@@ -3,6 +3,7 @@ import { X509Certificate } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
+import { newAuthority, newNodeIdentity } from "../../src/cli/init/certificates.ts";
 import { printed } from "../sdk/printed.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
@@ -102,6 +103,48 @@ async function changeCertificates(locks: Namespace, shop: Namespace): Promise<vo
     [first.checkIssued(trusted), (await certificate()).checkIssued(trusted)],
     [false, true],
   );
+}
+
+/** Creates a Secret with the nodes' certificate from a new CA, and returns that CA. */
+async function createOwnCertificate(locks: Namespace, name: string): Promise<string> {
+  const rendered = await locks.sh("helm template paxlock docker/helm --set tls.issuerRef.name=x");
+  const hosts = JSON.parse(/dnsNames: (.*)/.exec(rendered)?.[1] ?? "") as string[];
+  const authority = await newAuthority();
+  const { certificate, key } = await newNodeIdentity(authority, "paxlock", hosts);
+  await locks.sh(`kubectl create secret generic ${name} --from-literal 'tls.crt=${certificate}' \
+    --from-literal 'tls.key=${key}' --from-literal 'ca.crt=${authority.certificate}'`);
+  return authority.certificate;
+}
+
+async function changeOwnCa(locks: Namespace, shop: Namespace): Promise<void> {
+  const first = await createOwnCertificate(locks, "first");
+  const both = `${first}\n${await createOwnCertificate(locks, "second")}`;
+  await locks.sh(`kubectl create secret generic both --from-literal 'ca.crt=${both}'
+    helm install paxlock docker/helm --set image.repository=${IMAGE} ${WAIT} \
+      --set tls.secret=first,apps.billing.namespace=${shop.name}`);
+  const application = await Application.install(shop);
+
+  await upgrade(locks, "tls.secret=second", "");
+  await until("a node runs with the new certificate", async () =>
+    (await locks.pods("paxlock")).some(
+      ({ spec, status }) =>
+        spec?.volumes?.some(({ secret }) => secret?.secretName === "second") === true &&
+        status?.containerStatuses?.[0]?.started === true,
+    ),
+  );
+  await until("the Job waits", async () =>
+    (await locks.sh("kubectl logs -l app=paxlock-sync || true")).includes(
+      "CAs in the Secret second",
+    ),
+  );
+  assert.is(await shop.secret("billing-paxlock", "ca.pem"), first);
+  await application.check();
+
+  for (const values of ["tls.secret=first,tls.caSecret=both", "tls.secret=second"]) {
+    await upgrade(locks, values);
+    await application.check();
+  }
+  assert.is(await shop.secret("billing-paxlock", "ca.pem"), both);
 }
 
 async function changePasswords(locks: Namespace, shop: Namespace): Promise<void> {
@@ -206,6 +249,17 @@ suite(
           await step("sidecars without a cluster", async () => probeSidecars(application));
           await step("restore", async () => restore(locks));
           await application.untilResumed();
+        }),
+      );
+    });
+
+    test("agents keep their CA if the operator's certificate changes in one step, and follow two steps", async () => {
+      await startCluster();
+      await Namespace.with("own-shop", async (shop) =>
+        Namespace.with("own", async (locks) => {
+          await step("own CA", async () => changeOwnCa(locks, shop));
+          await shop.sh("helm uninstall counter");
+          await uninstall(locks);
         }),
       );
     });

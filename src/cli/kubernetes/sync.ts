@@ -3,6 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Millis } from "../../base/ids.ts";
 import { toBytes } from "../../config/values.ts";
 import { withCluster } from "../connection/cluster-client.ts";
+import { NodeUnreachable } from "../connection/node-client.ts";
 import { timeSinceFailure } from "../connection/retry.ts";
 import type { Request } from "../init/users.ts";
 import { UsageError } from "../output/complain.ts";
@@ -39,13 +40,25 @@ export class Sync {
       await currentPassword(this.#api, this.#settings.admin);
       return null;
     });
-    const certificates = this.#persist(async () => syncCertificates(this.#api, this.#settings));
+    const certificates = this.#persist(async (set) => this.#syncCertificates(set));
     const members = this.#persist(async (set) => this.#syncMembers(set));
     // The users' Secrets also receive the CAs, and concurrent updates would conflict.
     const users = certificates.then(async () => this.#syncUsers());
     await Promise.allSettled([members, users]);
     await Promise.all([members, users]);
     this.#log("the cluster matches the values");
+  }
+
+  async #syncCertificates(set: StatefulSet): Obstacle {
+    const { certificates, trust } = this.#settings;
+    try {
+      // The operator's CAs would cut off the agents unless one has signed the certificate of a ready node.
+      if (certificates === null) await this.#inCluster(set, async () => Promise.resolve(null));
+    } catch (thrown) {
+      if (!(thrown instanceof NodeUnreachable)) throw thrown;
+      return `no ready node works with the CAs in the Secret ${trust.name}; to change the CA, first put both in tls.caSecret (${thrown.message})`;
+    }
+    return syncCertificates(this.#api, this.#settings);
   }
 
   async #syncMembers(set: StatefulSet): Obstacle {
