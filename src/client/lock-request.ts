@@ -244,13 +244,21 @@ export class LockRequest {
       if (longestMs === Infinity) throw thrown;
       return renew(longestMs);
     });
-    const { signal } = this.#stop;
-    const span = await unlessAborted(renewed, signal);
+    const span = await unlessAborted(renewed, this.#stop.signal);
     if (span !== null) return { tokens, session: null, ...span };
-    // Waiting for the lost key while holding the others could deadlock.
-    if (keys.length > 1)
-      await unlessAborted(withdraw(acquisition, { timeoutMs: withinMs, signal }), signal);
+    if (keys.length > 1) await this.#giveUpOtherKeys(withinMs);
     return null;
+  }
+
+  /** Waiting for a lost key while holding the others could deadlock. If the wait is over, the caller withdraws them. */
+  async #giveUpOtherKeys(withinMs: number): Promise<void> {
+    const { signal } = this.#stop;
+    const timeoutMs = Math.min(withinMs, this.#endMs - this.#tools.clock.nowMs());
+    if (timeoutMs <= 0) return;
+    const withdrawn = withdraw(this.#acquisition, { timeoutMs, signal });
+    await unlessAborted(withdrawn, signal).catch((thrown: unknown) => {
+      if (!isTemporary(thrown)) throw thrown;
+    });
   }
 
   #deny(): never {
