@@ -56,7 +56,7 @@ export class Sync {
       if (certificates === null) await this.#inCluster(set, async () => Promise.resolve(null));
     } catch (thrown) {
       if (!(thrown instanceof NodeUnreachable)) throw thrown;
-      return `no ready node works with the CAs in the Secret ${trust.name}; to change the CA, first put both in tls.caSecret (${thrown.message})`;
+      return `no ready node works with the CAs in the Secret ${trust.name} yet (${thrown.message}); if you are changing the CA, first put both in tls.caSecret`;
     }
     return syncCertificates(this.#api, this.#settings);
   }
