@@ -60,6 +60,15 @@ suite("statistics/cluster", (test) => {
     assert.match(ask(world, follower, summary), "1 without []");
   });
 
+  test("a node reports nothing of a database whose new tenant it does not know yet", () => {
+    const world = ClusterWorld.ready({ groups: 1 });
+    const leader = world.leader(0);
+    world.answered(lock(leader, 0));
+
+    assert.match(textOf(leader.core.lockStatistics.report("0:")), "job:*");
+    assert.is(leader.core.lockStatistics.report("0:1.7"), "[]");
+  });
+
   test("a bug in one query fails only that query", () => {
     const world = ClusterWorld.ready({ groups: 1 });
     const failure = ask(world, world.node(1), () => {

@@ -20,7 +20,7 @@ import type { AskNode } from "../admin-request.ts";
 import type { Task } from "../task.ts";
 import { all, run, sleep } from "../task.ts";
 
-/** Its arguments are a node and a list of databases. */
+/** Its arguments are a node and a list of databases, each as `NUMBER:TENANT-ID`. */
 export const NODE_LOCK_STATISTICS = "paxos.node-lock-statistics";
 
 const PAUSE_MS: Millis = 100;
@@ -60,8 +60,16 @@ export class LockStatisticsSurvey implements LockStatisticsPort {
   /** Returns this node's part of a survey, or nil if it collects no statistics. */
   report(databases: string): Reply {
     const { collector } = this;
-    const numbers = databases.split(",").map(Number);
+    // A node that lags may still have the patterns of a deleted tenant under the same number.
+    const numbers = databases.split(",").flatMap((name) => {
+      const db = Number.parseInt(name, 10);
+      return name === this.#nameOf(db) ? [db] : [];
+    });
     return collector && this.#contained(() => encodeReport(collector, numbers));
+  }
+
+  #nameOf(db: number): string {
+    return `${db}:${this.#tenants.get(db) ?? ""}`;
   }
 
   /** A new tenant may get the database of a deleted one, and must not see its patterns. */
@@ -96,7 +104,8 @@ export class LockStatisticsSurvey implements LockStatisticsPort {
   ): Task<{ reports: string[]; missingNodes: NodeId[] }> {
     const { self, members, scheduler } = this.#context;
     const nodes = [...new Set([...members.map(({ id }) => id), self])];
-    const list = [...new Set(queries.flatMap(({ databases }) => [...databases]))].join();
+    const numbers = new Set(queries.flatMap(({ databases }) => [...databases]));
+    const list = Array.from(numbers, (db) => this.#nameOf(db)).join();
     const replies = yield* all(
       nodes.map((node) => this.#ask([NODE_LOCK_STATISTICS, String(node), list])),
       { scheduler, ms: REPLY_MS },
