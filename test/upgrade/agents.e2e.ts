@@ -3,6 +3,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
 import * as assert from "uvu/assert";
+import { LOCK_STATS } from "../../src/admin/lock-stats.ts";
 import * as current from "../../src/client/index.ts";
 import { withAgents } from "../support/agent-process.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
@@ -106,14 +107,24 @@ suite(
               await Promise.all(applications.map(async (each) => each.countDuring(work)));
               for (const each of applications) await each.wait();
             };
+            const upgraded = new Set<number>();
             const restartAll = async (): Promise<void> => {
-              for (const id of cluster.ids)
+              for (const id of cluster.ids) {
                 await check(
                   cluster
                     .node(id)
                     .restart(THIS_BUILD)
                     .then(async () => Promise.all([cluster.untilWell(), sleep(RELINK_MS)])),
                 );
+                upgraded.add(id);
+                const stats = LOCK_STATS.decode(
+                  await (await cluster.node(id).client()).call("LOCK.STATS"),
+                );
+                assert.equal(
+                  stats?.missingNodes,
+                  cluster.ids.filter((each) => !upgraded.has(each)),
+                );
+              }
             };
             try {
               await check(Promise.resolve());
