@@ -7,7 +7,7 @@ import { AddressList } from "./address-list.ts";
 import { firstPlausible } from "./distance.ts";
 import { EndedStreams } from "./ended-streams.ts";
 import type { Login } from "./frames.ts";
-import { LATE_MS } from "./frames.ts";
+import { LATE_MS, LATEST_REVISION, REVISIONS } from "./frames.ts";
 import { Judge, TROUBLE_TEXTS } from "./judge.ts";
 import type { Link } from "./link.ts";
 import { Links } from "./links.ts";
@@ -76,6 +76,7 @@ export class Agent {
   #isRelaying = false;
   #timer: { readonly cancel: () => void; readonly delayMs: Millis } | null = null;
   #onStopped: (() => void) | null = null;
+  #isDestroyed = false;
   #isStopped = false;
 
   /** Starts to dial `addresses`, which must not be empty. The nodes need not be reachable yet. */
@@ -101,7 +102,11 @@ export class Agent {
     };
     this.#ports = ports;
     this.#vacancy = { from: null, reason: "it is ready", sinceMs: ports.clock.monotonicMs() };
-    this.#ended = new EndedStreams(ports.clock, () => this.#current);
+    this.#ended = new EndedStreams(
+      ports.clock,
+      () => this.#current,
+      () => this.#stopIfDone(),
+    );
     this.#streamOwner = {
       ports,
       input: { bytes: 0 },
@@ -207,7 +212,10 @@ export class Agent {
     this.#links.flush();
   }
 
-  /** Reads no further commands, delivers the outstanding replies, closes all connections and links, and calls `done`. */
+  /**
+   * Reads no further commands, delivers the outstanding replies and closes all connections. Once a node has cancelled
+   * their waits, it closes the links and calls `done`.
+   */
   stop(done: () => void): void {
     this.#onStopped = done;
     for (const stream of [...this.#streams.keys()]) stream.stop();
@@ -215,11 +223,17 @@ export class Agent {
     this.#stopIfDone();
   }
 
+  /** Closes all connections without their outstanding replies. */
+  closeConnections(): void {
+    for (const stream of [...this.#streams.keys()]) stream.close(null);
+    for (const relay of [...this.#relays]) relay.failed();
+  }
+
   /** Closes all connections and links at once. */
   destroy(): void {
     this.#onStopped ??= () => undefined;
-    for (const stream of [...this.#streams.keys()]) stream.close(null);
-    for (const relay of [...this.#relays]) relay.failed();
+    this.#isDestroyed = true;
+    this.closeConnections();
     this.#stopIfDone();
   }
 
@@ -231,6 +245,8 @@ export class Agent {
   #stopIfDone(): void {
     const done = this.#onStopped;
     if (done === null || this.#streams.size + this.#relays.size > 0) return;
+    const mayCancel = (this.#current?.revision ?? LATEST_REVISION) >= REVISIONS.v0_14;
+    if (mayCancel && !this.#isDestroyed && this.#ended.hasUnconfirmed) return;
     this.#onStopped = null;
     this.#isStopped = true;
     this.#current = null;
@@ -325,6 +341,7 @@ export class Agent {
     const isUrgent = this.#probe(nowMs, hasTrouble);
     const pace = this.#listening.size > 0 ? "listening" : "idle";
     this.#schedule(TICK_MS[isUrgent || !isSettled || this.#waiting.size > 0 ? "busy" : pace]);
+    this.#stopIfDone();
   }
 
   #endWaits(nowMs: Millis): void {

@@ -30,10 +30,21 @@ export class EndedStreams {
   readonly #failed = new Set<Entry>();
   readonly #clock: { monotonicMs(): Millis };
   readonly #currentLink: () => CancellingLink | null;
+  readonly #onConfirmed: () => void;
 
-  constructor(clock: { monotonicMs(): Millis }, currentLink: () => CancellingLink | null) {
+  constructor(
+    clock: { monotonicMs(): Millis },
+    currentLink: () => CancellingLink | null,
+    onConfirmed: () => void = () => undefined,
+  ) {
     this.#clock = clock;
     this.#currentLink = currentLink;
+    this.#onConfirmed = onConfirmed;
+  }
+
+  /** True if no node has confirmed the cancellation of some stream yet. */
+  get hasUnconfirmed(): boolean {
+    return this.#new.size > 0 || [...this.#failed].some(({ isRepeat }) => !isRepeat);
   }
 
   add(ended: EndedStream): void {
@@ -67,6 +78,7 @@ export class EndedStreams {
           if (entry.isRepeat === repeats.has(entry)) this.#answered(entry, isDone);
         // Only the regular calls retry a failure.
         if (isDone || this.#new.size > 0) this.send();
+        if (isDone) this.#onConfirmed();
       },
     );
   }

@@ -5,6 +5,7 @@ import { Redis } from "ioredis";
 import { Redis as Redis5 } from "ioredis5";
 import * as assert from "uvu/assert";
 import { agentConnector } from "../../src/client/index.ts";
+import { FlakyNetwork, UNKNOWN } from "../support/flaky-proxy.ts";
 import { ManagedProcess } from "../support/managed-process.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlock } from "../support/paxlock-process.ts";
@@ -73,6 +74,36 @@ suite(
         } finally {
           stop.abort();
           for (const client of [...clients, subscriber]) client.disconnect();
+        }
+      });
+    });
+
+    test("an element that an outage has swallowed returns, although the only connection has closed", async () => {
+      await withPaxlock({}, async (node) => {
+        const network = new FlakyNetwork(() => UNKNOWN);
+        const port = await network.add(1, { host: "127.0.0.1", port: node.port });
+        const worker = new Redis({
+          Connector: agentConnector([`127.0.0.1:${port}`]),
+          retryStrategy: null,
+        });
+        worker.on("error", () => undefined);
+        try {
+          const admin = await node.client();
+          const popped = worker.blpop("jobs", 0).catch(() => null);
+          await until("the pop waits", async () =>
+            String(await admin.call("INFO", "clients")).includes("blocked_clients:1"),
+          );
+          network.part(UNKNOWN, 1);
+          await admin.call("RPUSH", "jobs", "job");
+          assert.is(await popped, null);
+          assert.is(await admin.call("LLEN", "jobs"), 0);
+
+          network.healAll();
+
+          await until("the job returns", async () => (await admin.call("LLEN", "jobs")) === 1);
+        } finally {
+          worker.disconnect();
+          await network.close();
         }
       });
     });

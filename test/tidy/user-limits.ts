@@ -108,6 +108,7 @@ export const USER_LIMITS: ReadonlyMap<string, readonly LimitRow[]> = new Map<str
       "STREAM_KEPT_BYTES_MAX",
       "AGENT_KEPT_BYTES_MAX",
       "AGENT_OUTPUT_BYTES_MAX",
+      "ENDED_STREAMS_MAX",
       "REPLAY_MS",
       "REPLAY_BYTES_MAX",
       "LINK_IDLE_MS",

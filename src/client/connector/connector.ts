@@ -8,6 +8,7 @@ import type { AgentEvent } from "../../agent/ports.ts";
 import { formatEndpoint, parseEndpoint } from "../../base/address.ts";
 import { isIdentity } from "../../base/cluster-identity.ts";
 import type { Millis } from "../../base/ids.ts";
+import { LINK_IDLE_MS, RECEIPT_KEPT_MS } from "../../base/limits.ts";
 import type { Scheduler } from "../../base/ports.ts";
 import { ClientStream } from "./client-stream.ts";
 import { FlushableTls } from "./flushable-tls.ts";
@@ -33,6 +34,9 @@ export interface ConnectorOptions {
 
 /** How long the commands of the last connection may still run after it has closed. */
 const STOP_MS: Millis = 1_000;
+
+/** How long an unused agent tries to cancel its waits. By then, their node has closed the link and dropped the receipts. */
+const CANCEL_MS: Millis = LINK_IDLE_MS + RECEIPT_KEPT_MS;
 
 /** Only the clients' streams keep the process alive, so that their `unref()` works. */
 const BACKGROUND: Scheduler = {
@@ -141,7 +145,7 @@ interface AgentOwner extends Following {
   onUnused(): void;
 }
 
-/** An agent that runs while it has connections. */
+/** An agent that runs while it has connections, or waits to cancel. */
 class SharedAgent {
   readonly #agent: Agent;
   readonly #owner: AgentOwner;
@@ -189,8 +193,11 @@ class SharedAgent {
       this.#connections -= 1;
       if (this.#connections > 0) return;
       this.#owner.onUnused();
-      const limit = setTimeout(() => this.#agent.destroy(), STOP_MS);
-      this.#agent.stop(() => clearTimeout(limit));
+      const limits = [
+        setTimeout(() => this.#agent.closeConnections(), STOP_MS),
+        setTimeout(() => this.#agent.destroy(), CANCEL_MS).unref(),
+      ];
+      this.#agent.stop(() => limits.forEach(clearTimeout));
     });
     return client;
   }
