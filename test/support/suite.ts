@@ -98,7 +98,8 @@ export function suite(
 /** Returns the first line of an error, and its first place in a test. */
 function causeOf(thrown: unknown): string {
   const { message, stack = "" } = thrown instanceof Error ? thrown : new Error(inspect(thrown));
-  const [place = "an unknown place"] = /(?<=^ +at .*\/)test\/[^\s:]+:\d+/m.exec(stack) ?? [];
+  const [place = "an unknown place"] =
+    /(?<=^ +at .*\/)test\/(?!support\/until)[^\s:]+:\d+/m.exec(stack) ?? [];
   return `${message.split("\n", 1).join().slice(0, 300)} (at ${place})`;
 }
 
