@@ -62,7 +62,7 @@ export class LockStatisticsSurvey implements LockStatisticsPort {
     const { collector } = this;
     // A node that lags may still have the patterns of a deleted tenant under the same number.
     const numbers = databases.split(",").flatMap((name) => {
-      const db = Number.parseInt(name, 10);
+      const db = Number(name.split(":")[0]);
       return name === this.#nameOf(db) ? [db] : [];
     });
     return collector && this.#contained(() => encodeReport(collector, numbers));
