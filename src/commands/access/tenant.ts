@@ -336,7 +336,7 @@ export const tenantSpec = {
       arity: -2,
       onMove: "plain",
       summary:
-        "Returns the requests per second, locks, waiters and bytes that tenants use, and their load in the fair queue",
+        "Returns the requests per second, locks, waiters and bytes that tenants use, and their load in the scheduler",
       arguments: [{ ...NAME, optional: true }],
       plan: ([, , name, ...rest], _, server) =>
         rest.length > 0
