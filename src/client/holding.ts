@@ -14,12 +14,13 @@ import { Lease, localDeadlineMs, type LeaseSpan } from "./lease.ts";
 import { LockRequest, type Granted } from "./lock-request.ts";
 import { ModeChanges } from "./mode-changes.ts";
 import { checkLease } from "./options.ts";
-import { abandon, release, withdraw } from "./release.ts";
+import { abandon, release } from "./release.ts";
 import { longestLease, renewAll } from "./renewal.ts";
 import type { Releasable } from "./run-while-held.ts";
 import { SessionKeeper } from "./session-keeper.ts";
 import { signalByClock, unlessAborted } from "./signals.ts";
 import { releaseSurplus } from "./unnumbered.ts";
+import { withdraw } from "./withdraw.ts";
 
 /** The longest time that a caller waits for a release. */
 const RELEASE_MS_MAX = 10_000;

@@ -16,13 +16,13 @@ import { NotAcquiredError, RefusedError, TooManyWaitsError } from "./errors.ts";
 import { classify, isTemporary } from "./failures.ts";
 import type { LeaseSpan } from "./lease.ts";
 import type { AcquireSettings } from "./options.ts";
-import { withdraw } from "./release.ts";
 import { longestLease, renewAll } from "./renewal.ts";
 import { readGrant, readGrants } from "./replies.ts";
 import type { Command, TimedReply } from "./attempts.ts";
 import { LinkedAbort, unlessAborted } from "./signals.ts";
 import type { Tools } from "./tools.ts";
 import type { WaitLine } from "./wait-line.ts";
+import { withdraw } from "./withdraw.ts";
 
 export interface Granted extends LeaseSpan {
   /** In the order of the keys. */

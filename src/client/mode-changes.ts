@@ -7,11 +7,11 @@ import type { Lease } from "./lease.ts";
 import { LockRequest } from "./lock-request.ts";
 import { oneAtATime } from "./one-at-a-time.ts";
 import { whole, type AcquireSettings, type LockMode } from "./options.ts";
-import { withdraw } from "./release.ts";
 import { readGrant, readNumber } from "./replies.ts";
 import type { RequestOptions } from "./requester.ts";
 import { LinkedAbort, manyMayListen, unlessAborted, whenAborted } from "./signals.ts";
-import { releaseSurplus, untilAnswered } from "./unnumbered.ts";
+import { releaseSurplus } from "./unnumbered.ts";
+import { untilAnswered, withdraw } from "./withdraw.ts";
 
 /** The options of `lock.upgrade()`. */
 export interface UpgradeOptions {

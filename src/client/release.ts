@@ -5,13 +5,8 @@
 import type { Acquisition } from "./acquisition.ts";
 import type { LockRequest } from "./lock-request.ts";
 import { readNumber } from "./replies.ts";
-import type { RequestOptions } from "./requester.ts";
-import {
-  letReleaseCommit,
-  releaseSurplus,
-  untilAnswered,
-  withdrawUnnumbered,
-} from "./unnumbered.ts";
+import { letReleaseCommit, releaseSurplus, withdrawUnnumbered } from "./unnumbered.ts";
+import { withdraw } from "./withdraw.ts";
 
 /**
  * Releases the keys. Returns false if one was no longer held. `isLost` is true if the loss has been reported. Call it
@@ -69,22 +64,4 @@ export function abandon(acquisition: Acquisition, request: LockRequest): void {
     if (!acquisition.isNumbered) await withdrawUnnumbered(acquisition, request);
   });
   withdrawn.finally(() => (withdrawals.pending -= 1)).catch(() => undefined);
-}
-
-/**
- * Invalidates all attempts so far, cancels a queued one, and releases any grant whose token the acquisition does not
- * have. Does nothing if the server does not support request numbers (SEQ). Without `limits`, it waits for the replies.
- */
-export async function withdraw(acquisition: Acquisition, limits?: RequestOptions): Promise<void> {
-  const { tools, keys, owner, tokens } = acquisition;
-  if (!acquisition.isNumbered) return;
-  const withdrawals = keys.map(async (key) => {
-    const keep = tokens.length === 0 ? [] : ["KEEP", String(acquisition.token(key))];
-    const args = ["LOCK.RELEASE", key, owner, "WITHDRAW", ...keep];
-    const command = acquisition.command([key], args, null);
-    await tools.requester.send("releasing", command, { ...untilAnswered(tools, [key]), ...limits });
-  });
-  // If one key fails, a retry for another must not release the acquisition's next grant.
-  await Promise.allSettled(withdrawals);
-  await Promise.all(withdrawals);
 }

@@ -9,16 +9,11 @@ import { acquireCommand } from "./acquire-command.ts";
 import type { Acquisition } from "./acquisition.ts";
 import { pause } from "./clock.ts";
 import type { LockRequest } from "./lock-request.ts";
-import type { RequestOptions } from "./requester.ts";
 import type { Tools } from "./tools.ts";
+import { untilAnswered } from "./withdraw.ts";
 
 /** The longest lease of a request that only replaces a queued one. */
 const REPLACEMENT_TTL_MS = 1_000;
-
-/** The options of a cleanup. `close()` waits for one `attemptTimeoutMs`, in which two nodes should be tried. */
-export function untilAnswered({ settings }: Tools, keys: readonly string[]): RequestOptions {
-  return { keys, timeoutMs: Infinity, attemptMs: settings.attemptTimeoutMs / 2 };
-}
 
 /** Pauses so that an unanswered release can commit. Counting the holds any earlier would lead to one release too many. */
 export async function letReleaseCommit({ clock, settings, dialer }: Tools): Promise<void> {
