@@ -199,7 +199,8 @@ export class Links {
 
   #noteEnd(link: Link): void {
     const agent = this.#listing(link);
-    if (agent !== null && mayVanish(link, agent)) this.#vanished.add(agent, link.heardAtMs);
+    if (agent !== null && mayVanish(link, agent))
+      this.#vanished.add(agent, link.heardAtMs, this.#core.clock.monotonicMs());
     else this.#vanished.heard(link.agent.id, link.heardAtMs);
   }
 

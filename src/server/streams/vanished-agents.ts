@@ -10,18 +10,25 @@ const AGENTS_MAX = 1_000;
 /** A working agent probes each link at least every ten seconds. */
 export const VANISHED_SILENCE_MS: Millis = 15_000;
 
-export class VanishedAgents {
-  readonly #agents = new Map<string, { readonly agent: ListedAgent; readonly heardAtMs: Millis }>();
+interface Entry {
+  readonly agent: ListedAgent;
+  /** When its link last carried anything, and when that link ended. */
+  readonly heardAtMs: Millis;
+  readonly endedAtMs: Millis;
+}
 
-  add(agent: ListedAgent, heardAtMs: Millis): void {
-    const agents = this.#agents.set(agent.id, { agent, heardAtMs });
+export class VanishedAgents {
+  readonly #agents = new Map<string, Entry>();
+
+  add(agent: ListedAgent, heardAtMs: Millis, endedAtMs: Millis): void {
+    const agents = this.#agents.set(agent.id, { agent, heardAtMs, endedAtMs });
     const [oldest = ""] = agents.keys();
     if (agents.size > AGENTS_MAX) agents.delete(oldest);
   }
 
-  /** Call this for an agent that has been heard on another link. */
+  /** Call this for an agent that has been heard on another link. Only what follows the end of its own proves it alive. */
   heard(id: string | null, atMs: Millis): void {
-    if (id !== null && atMs > (this.#agents.get(id)?.heardAtMs ?? Infinity))
+    if (id !== null && atMs > (this.#agents.get(id)?.endedAtMs ?? Infinity))
       this.#agents.delete(id);
   }
 
