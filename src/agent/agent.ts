@@ -5,9 +5,10 @@ import { AGENT_PATIENCE_MS } from "../base/limits.ts";
 import type { Following } from "./address-list.ts";
 import { AddressList } from "./address-list.ts";
 import { firstPlausible } from "./distance.ts";
+import type { CancelQueues } from "./ended-streams.ts";
 import { EndedStreams } from "./ended-streams.ts";
 import type { Login } from "./frames.ts";
-import { LATE_MS, LATEST_REVISION, REVISIONS } from "./frames.ts";
+import { LATE_MS, REVISIONS } from "./frames.ts";
 import { Judge, TROUBLE_TEXTS } from "./judge.ts";
 import type { Link } from "./link.ts";
 import { Links } from "./links.ts";
@@ -80,7 +81,12 @@ export class Agent {
   #isStopped = false;
 
   /** Starts to dial `addresses`, which must not be empty. The nodes need not be reachable yet. */
-  constructor(addresses: readonly string[], given: AgentPorts, following: Following = {}) {
+  constructor(
+    addresses: readonly string[],
+    given: AgentPorts,
+    following: Following = {},
+    cancellations?: CancelQueues,
+  ) {
     this.#configuredLogin = () => given.login();
     this.#login = given.login();
     const login = (): Login | null => this.#updateLogin();
@@ -105,6 +111,7 @@ export class Agent {
     this.#ended = new EndedStreams(
       ports.clock,
       () => this.#current,
+      cancellations,
       () => this.#stopIfDone(),
     );
     this.#streamOwner = {
@@ -213,8 +220,8 @@ export class Agent {
   }
 
   /**
-   * Reads no further commands, delivers the outstanding replies and closes all connections. Once a node has cancelled
-   * their waits, it closes the links and calls `done`.
+   * Reads no further commands, delivers the outstanding replies and closes all connections. It then asks its node, if it
+   * has one, to cancel their waits, closes the links and calls `done`.
    */
   stop(done: () => void): void {
     this.#onStopped = done;
@@ -223,17 +230,12 @@ export class Agent {
     this.#stopIfDone();
   }
 
-  /** Closes all connections without their outstanding replies. */
-  closeConnections(): void {
-    for (const stream of [...this.#streams.keys()]) stream.close(null);
-    for (const relay of [...this.#relays]) relay.failed();
-  }
-
   /** Closes all connections and links at once. */
   destroy(): void {
     this.#onStopped ??= () => undefined;
     this.#isDestroyed = true;
-    this.closeConnections();
+    for (const stream of [...this.#streams.keys()]) stream.close(null);
+    for (const relay of [...this.#relays]) relay.failed();
     this.#stopIfDone();
   }
 
@@ -245,8 +247,8 @@ export class Agent {
   #stopIfDone(): void {
     const done = this.#onStopped;
     if (done === null || this.#streams.size + this.#relays.size > 0) return;
-    const mayCancel = (this.#current?.revision ?? LATEST_REVISION) >= REVISIONS.v0_14;
-    if (mayCancel && !this.#isDestroyed && this.#ended.hasUnconfirmed) return;
+    const mayCancel = (this.#current?.revision ?? 0) >= REVISIONS.v0_14;
+    if (mayCancel && this.#ended.hasNew && !this.#isDestroyed) return;
     this.#onStopped = null;
     this.#isStopped = true;
     this.#current = null;

@@ -22,29 +22,42 @@ interface Entry {
   dueMs: Millis;
 }
 
-export class EndedStreams {
-  /** An entry is in one of these queues until a node has confirmed it twice. Each is in the order of `dueMs`. */
-  readonly #new = new Set<Entry>();
-  readonly #repeated = new Set<Entry>();
+/**
+ * An entry is in one of these queues until a node has confirmed it twice. Each is in the order of `dueMs`. Agents of one
+ * process can share them, so that a later agent completes the work of a stopped one.
+ */
+export class CancelQueues {
+  readonly new = new Set<Entry>();
+  readonly repeated = new Set<Entry>();
   /** These take turns after the others, because one failed group makes every request fail, while the rest cancel. */
-  readonly #failed = new Set<Entry>();
+  readonly failed = new Set<Entry>();
+}
+
+export class EndedStreams {
+  readonly #new: Set<Entry>;
+  readonly #repeated: Set<Entry>;
+  readonly #failed: Set<Entry>;
   readonly #clock: { monotonicMs(): Millis };
   readonly #currentLink: () => CancellingLink | null;
-  readonly #onConfirmed: () => void;
+  readonly #onAnswered: () => void;
 
   constructor(
     clock: { monotonicMs(): Millis },
     currentLink: () => CancellingLink | null,
-    onConfirmed: () => void = () => undefined,
+    queues = new CancelQueues(),
+    onAnswered: () => void = () => undefined,
   ) {
+    this.#new = queues.new;
+    this.#repeated = queues.repeated;
+    this.#failed = queues.failed;
     this.#clock = clock;
     this.#currentLink = currentLink;
-    this.#onConfirmed = onConfirmed;
+    this.#onAnswered = onAnswered;
   }
 
-  /** True if no node has confirmed the cancellation of some stream yet. */
-  get hasUnconfirmed(): boolean {
-    return this.#new.size > 0 || [...this.#failed].some(({ isRepeat }) => !isRepeat);
+  /** True if some stream awaits the reply to its first cancellation. */
+  get hasNew(): boolean {
+    return this.#new.size > 0;
   }
 
   add(ended: EndedStream): void {
@@ -78,7 +91,7 @@ export class EndedStreams {
           if (entry.isRepeat === repeats.has(entry)) this.#answered(entry, isDone);
         // Only the regular calls retry a failure.
         if (isDone || this.#new.size > 0) this.send();
-        if (isDone) this.#onConfirmed();
+        this.#onAnswered();
       },
     );
   }

@@ -520,7 +520,7 @@ suite("agent: stopping", (test) => {
     assert.equal([stops, node.frames.some(({ kind }) => kind === "end")], [1, true]);
   });
 
-  test("an agent without a node closes its connections after five seconds, and then waits to cancel their requests", () => {
+  test("an agent without a node stops when its requests have waited for five seconds", () => {
     const { cluster, agent, client } = started();
     let stops = 0;
     for (const node of cluster.nodes) node.kill();
@@ -528,10 +528,8 @@ suite("agent: stopping", (test) => {
     cluster.pass(10);
     agent.core.stop(() => (stops += 1));
     cluster.pass(AGENT_PATIENCE_MS + 100);
-    assert.equal([stops, client.isClosed], [0, true]);
 
-    agent.core.destroy();
-    assert.is(stops, 1);
+    assert.equal([stops, client.isClosed], [1, true]);
   });
 
   test("a relayed connection gets its replies before the agent stops", () => {

@@ -84,7 +84,7 @@ suite(
         const port = await network.add(1, { host: "127.0.0.1", port: node.port });
         const worker = new Redis({
           Connector: agentConnector([`127.0.0.1:${port}`]),
-          retryStrategy: null,
+          maxRetriesPerRequest: 0,
         });
         worker.on("error", () => undefined);
         try {

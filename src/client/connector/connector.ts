@@ -4,11 +4,11 @@ import type { Duplex } from "node:stream";
 import type { ConnectionOptions } from "node:tls";
 import type { Following, KnownNodes } from "../../agent/address-list.ts";
 import { Agent } from "../../agent/agent.ts";
+import { CancelQueues } from "../../agent/ended-streams.ts";
 import type { AgentEvent } from "../../agent/ports.ts";
 import { formatEndpoint, parseEndpoint } from "../../base/address.ts";
 import { isIdentity } from "../../base/cluster-identity.ts";
 import type { Millis } from "../../base/ids.ts";
-import { LINK_IDLE_MS, RECEIPT_KEPT_MS } from "../../base/limits.ts";
 import type { Scheduler } from "../../base/ports.ts";
 import { ClientStream } from "./client-stream.ts";
 import { FlushableTls } from "./flushable-tls.ts";
@@ -34,9 +34,6 @@ export interface ConnectorOptions {
 
 /** How long the commands of the last connection may still run after it has closed. */
 const STOP_MS: Millis = 1_000;
-
-/** How long an unused agent tries to cancel its waits. By then, their node has closed the link and dropped the receipts. */
-const CANCEL_MS: Millis = LINK_IDLE_MS + RECEIPT_KEPT_MS;
 
 /** Only the clients' streams keep the process alive, so that their `unref()` works. */
 const BACKGROUND: Scheduler = {
@@ -72,6 +69,8 @@ export function agentConnector(
   if (clusterIdentity !== undefined && !isIdentity(clusterIdentity))
     throw new TypeError("clusterIdentity must be the identity that PAXOS.IDENTITY returns");
   const agents = new Map<ConnectionOptions | boolean, SharedAgent>();
+  // An outage closes the last connection and so stops its agent. The next one must cancel that connection's waits.
+  const cancellations = new CancelQueues();
   let known: KnownNodes | null = null;
 
   function open(tls: ConnectionOptions | boolean, onError: OnError): Duplex {
@@ -83,6 +82,7 @@ export function agentConnector(
         known,
         // A developer may erase a trial cluster, and a test suite may start a new server for each test.
         isKnownTentative: true,
+        cancellations,
         onLearnt: (learnt) => (known = learnt),
         onUnused: () => agents.delete(tls),
       });
@@ -141,11 +141,12 @@ function checkedAddresses(addresses: readonly string[]): string[] {
 }
 
 interface AgentOwner extends Following {
+  readonly cancellations: CancelQueues;
   onLearnt(known: KnownNodes): void;
   onUnused(): void;
 }
 
-/** An agent that runs while it has connections, or waits to cancel. */
+/** An agent that runs while it has connections. */
 class SharedAgent {
   readonly #agent: Agent;
   readonly #owner: AgentOwner;
@@ -178,6 +179,7 @@ class SharedAgent {
         report: (event) => this.#note(event),
       },
       owner,
+      owner.cancellations,
     );
   }
 
@@ -193,11 +195,8 @@ class SharedAgent {
       this.#connections -= 1;
       if (this.#connections > 0) return;
       this.#owner.onUnused();
-      const limits = [
-        setTimeout(() => this.#agent.closeConnections(), STOP_MS),
-        setTimeout(() => this.#agent.destroy(), CANCEL_MS).unref(),
-      ];
-      this.#agent.stop(() => limits.forEach(clearTimeout));
+      const limit = setTimeout(() => this.#agent.destroy(), STOP_MS);
+      this.#agent.stop(() => clearTimeout(limit));
     });
     return client;
   }
