@@ -16,7 +16,10 @@ import type {
   StreamProgress,
 } from "../../src/server/streams/stream-progress.ts";
 
-/** A write, AUTH, SELECT, MULTI, EXEC, a blocking pop, and a write without a receipt such as FLUSHDB. */
+/**
+ * A write, AUTH, SELECT, MULTI, EXEC, a blocking pop, a write without a receipt such as FLUSHDB, a lock request that does
+ * not wait, and PUBLISH. A lock request that waits has the barrier of a pop.
+ */
 export const KINDS = {
   W: "plain",
   A: "setting",
@@ -25,6 +28,8 @@ export const KINDS = {
   E: "setting",
   B: "blocking",
   F: "tied",
+  L: "acquiring",
+  P: "unrepeatable",
 } as const satisfies Record<string, MoveKind>;
 
 type Letter = keyof typeof KINDS;
@@ -77,7 +82,11 @@ class ModelNode {
   #isClosed = false;
   #isLagging: boolean;
   /** The writes that are waiting for their group, and a redirect that is answered late. */
-  #unanswered: { readonly facts: CommandFacts; readonly isError: boolean }[] = [];
+  #unanswered: {
+    readonly facts: CommandFacts;
+    readonly isError: boolean;
+    readonly isNamedWait: boolean;
+  }[] = [];
 
   constructor(run: ModelRun, id: number, isOld: boolean, open: OpenFrame) {
     this.#run = run;
@@ -171,6 +180,7 @@ class ModelNode {
     const { offset } = facts;
     const letter = this.#run.letterAt(offset);
     const queued = this.#transaction;
+    const isNamedWait = decision.as === "named-wait";
     let isError = false;
     if (letter === "M") {
       isError = queued !== null || !this.#accepts(offset);
@@ -183,11 +193,11 @@ class ModelNode {
     } else if (queued !== null) queued.push(offset);
     else {
       isError = !this.#apply(offset, offset, this.#identity(offset, decision), decision);
-      if (letter === "W" || this.#isAnsweredLate(offset))
-        return void this.#unanswered.push({ facts, isError });
+      if (letter === "W" || letter === "L" || this.#isAnsweredLate(offset))
+        return void this.#unanswered.push({ facts, isError, isNamedWait });
     }
     this.#answerWrites();
-    this.#answer(facts, isError, decision.as === "named-wait");
+    this.#answer(facts, isError, isNamedWait);
   }
 
   /** Runs a command as part of the one at `carrier`. Returns false if the node rejects it. */
@@ -223,7 +233,8 @@ class ModelNode {
   }
 
   #answerWrites(): void {
-    for (const { facts, isError } of this.#unanswered.splice(0)) this.#answer(facts, isError);
+    for (const { facts, isError, isNamedWait } of this.#unanswered.splice(0))
+      this.#answer(facts, isError, isNamedWait);
   }
 
   #answer(facts: CommandFacts, isError: boolean, wasNamedWait = false): void {

@@ -71,6 +71,18 @@ const PLANTED_BUGS = [
     replace: "return false;",
   },
   {
+    title: "a resent command without a receipt runs again",
+    pipeline: "P",
+    find: 'this.isResent(offset) ? REFUSE.resent : this.#run(offset, "unnamed")',
+    replace: 'this.#run(offset, "unnamed")',
+  },
+  {
+    title: "a lock request has no name",
+    pipeline: "L",
+    find: 'return this.#run(offset, "named-wait");',
+    replace: 'return this.#run(offset, "unnamed");',
+  },
+  {
     title: "a stream releases the receipts of resent commands",
     pipeline: "WW",
     find: "return this.#keptThrough;",
@@ -83,7 +95,7 @@ function pipelines(length: number): string[] {
   let all = [""];
   for (let count = 0; count < length; count += 1)
     all = all.flatMap((start) => Object.keys(KINDS).map((letter) => start + letter));
-  return all.filter((pipeline) => /[WEBF]$/.test(pipeline) && !/(^|E)[^M]*E/.test(pipeline));
+  return all.filter((pipeline) => /[WEBFLP]$/.test(pipeline) && !/(^|E)[^M]*E/.test(pipeline));
 }
 
 function* scenes(): Generator<Omit<Scene, "Progress">> {
