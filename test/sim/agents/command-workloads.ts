@@ -51,8 +51,8 @@ function surrounding(app: Application, samples: readonly string[]): Workload {
       // Allowed by reference/errors.md: "The latter applies to PUBLISH, FLUSHALL, administrative commands, commands
       // behind a denied MULTI or SELECT"
       const mayBeUnknown = SAMPLES.unrepeatable.includes(sample) || sample === "MULTI now";
-      // Allowed by failover.md: "It returns `UNKNOWN` instead if it has `SEQ`, is a reentrant `LOCK.ACQUIREALL`, or a write
-      // behind it"
+      // Allowed by failover.md: "It returns `UNKNOWN` instead if a later write of its pipeline has run in the lock's
+      // group."
       const certain = sample === SHORT_LEASE ? results.toSpliced(1, 1) : results;
       if (!mayBeUnknown && app.world.hasNamedWaits && certain.some(isUncertain))
         app.world.disturbed(`${app.name} got ${JSON.stringify(results)} for ${sample}`);

@@ -83,8 +83,8 @@ function mixing(app: Application): Workload {
       const [before, result, after] = yield [increment, command, increment];
       counter.incremented(before);
       counter.incremented(after);
-      // Allowed by failover.md: "It returns `UNKNOWN` instead if it has `SEQ`, is a reentrant `LOCK.ACQUIREALL`, or a write
-      // behind it"
+      // Allowed by failover.md: "It returns `UNKNOWN` instead if a later write of its pipeline has run in the lock's
+      // group."
       const hasEnded = command === shortLease && isUncertain(result);
       // Allowed by failover.md: "An unanswered PUBLISH returns UNKNOWN."
       if (result !== undefined && isErrorReply(result) && command[0] !== "PUBLISH" && !hasEnded)
