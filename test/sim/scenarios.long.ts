@@ -335,6 +335,7 @@ suite(
         "every lock is granted again after all clients have tried the isolated hosts of an abandoned group",
       "operator-2785": "a removed node stops before its clients lose their bound locks",
       "new-1e57b455-439": "a removal completes although the node has missed it and leads a group",
+      "new-d2c2a966-15": "group 0 survives the promotion of a dead node in place of another",
     })) {
       test(title, () => {
         const given = { recovery: "any", short: true } as const;

@@ -108,13 +108,14 @@ export class LeadershipPolicy {
 
   /**
    * A replica that was just created from a snapshot also waits for one lease before it promises. Call this repeatedly
-   * for a learner that has caught up. It returns true once that wait is certainly over.
+   * for a learner that has caught up. It returns true once that wait is certainly over, and then forgets the learner
+   * unless the caller `asksAgain`.
    */
-  hasOutwaitedLease(node: NodeId, { id, summary }: HostedGroup): boolean {
+  hasOutwaitedLease(node: NodeId, { id, summary }: HostedGroup, asksAgain = false): boolean {
     const name = `${id} ${node}`;
     const since = this.#caughtUpSince.get(name) ?? this.#context.tick;
     const isOver = this.#msSince(since) >= summary.leaseMs;
-    if (isOver) this.#caughtUpSince.delete(name);
+    if (isOver && !asksAgain) this.#caughtUpSince.delete(name);
     else this.#caughtUpSince.set(name, since);
     return isOver;
   }

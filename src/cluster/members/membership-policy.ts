@@ -5,7 +5,7 @@
  * Without placement, the goal is the membership of group 0, which only operators change. With placement, it is the
  * group's hosts in the cluster map. Group 0 then keeps all nodes as members, and its hosts are its voters.
  */
-import type { NodeId, LogIndex } from "../../base/ids.ts";
+import type { LogIndex, Millis, NodeId } from "../../base/ids.ts";
 import { hostsOf, placementVersion } from "../../machine/placement.ts";
 import type { Member, MemberChange } from "../../paxos/members.ts";
 import type { HostedGroup } from "../../group/hosted-group.ts";
@@ -20,6 +20,8 @@ export class MembershipPolicy {
   readonly #leadership: LeadershipPolicy;
   /** For a group's member list, a version of group 0 that is at least as new. Infinity while it is being read. */
   readonly #goalVersions = new WeakMap<readonly Member[], LogIndex>();
+  /** For each member without a connection, since when this node has seen it so. */
+  #absentSince = new Map<NodeId, Millis>();
 
   constructor(context: NodeContext, leadership: LeadershipPolicy) {
     this.#context = context;
@@ -30,8 +32,9 @@ export class MembershipPolicy {
   run(): void {
     const context = this.#context;
     this.#notifyRemovedLeaders();
+    const lost = this.#lostNodes();
     for (const group of context.hosted) {
-      const change = group.leads ? nextChange(context, group, this.#leadership) : null;
+      const change = group.leads ? nextChange(context, group, this.#leadership, lost) : null;
       if (change === null || group.agreement.isSuspended) continue;
       if (group.id === 0 && change.kind === "promote" && isRosterBehind(context)) continue;
       // A leader cannot remove or demote itself, so it transfers leadership and leaves that to its successor.
@@ -39,6 +42,17 @@ export class MembershipPolicy {
       else if (this.#mayUndoChange(group, change)) continue;
       else if (group.changeMembers(change) === null) context.wake(group.id);
     }
+  }
+
+  /** Returns the members that have been unreachable for `--replace-after`. Call it regularly. */
+  #lostNodes(): NodeId[] {
+    const { self, members, outbound, clock, timings } = this.#context;
+    const nowMs = clock.monotonicMs();
+    const absent = members.filter(({ id }) => id !== self && !outbound.isConnected(id));
+    this.#absentSince = new Map(absent.map(({ id }) => [id, this.#absentSince.get(id) ?? nowMs]));
+    return [...this.#absentSince].flatMap(([id, sinceMs]) =>
+      nowMs - sinceMs >= timings.replaceAfterMs ? id : [],
+    );
   }
 
   /**
@@ -82,6 +96,7 @@ function nextChange(
   context: NodeContext,
   group: HostedGroup,
   leadership: LeadershipPolicy,
+  lost: readonly NodeId[],
 ): MemberChange | null {
   const isPlaced = context.routes.map.placement !== undefined;
   // Do not remove a member before the group has logged the cluster's node list, or the removed node could no
@@ -91,7 +106,7 @@ function nextChange(
   // A map that is older than the seal may name hosts on the other side of a split.
   if (placementVersion(context.routes.map) < (group.summary.ownership.seal?.version ?? 0))
     return null;
-  return isPlaced ? towardHosts(context, group, leadership) : towardMembers(context, group);
+  return isPlaced ? towardHosts(context, group, leadership, lost) : towardMembers(context, group);
 }
 
 /**
@@ -99,11 +114,16 @@ function nextChange(
  * that the group survives, even if this node's map is out of date. A learner counts for no majority, and is promoted
  * only while it works. A voter leaves only if more than the desired number remain, and only if it is unreachable or all
  * desired hosts are working voters.
+ *
+ * A `lost` voter leaves just before its successor's promotion instead. With four voters of which one is lost, the
+ * successor's failure would stop the group. A node that may only be restarting keeps its vote, because a group of two
+ * voters cannot recover from the loss of a disk.
  */
 function towardHosts(
   context: NodeContext,
   group: HostedGroup,
   leadership: LeadershipPolicy,
+  lost: readonly NodeId[],
 ): MemberChange | null {
   const { self, outbound, reports } = context;
   const { members, clusterNodes } = group.summary;
@@ -114,11 +134,20 @@ function towardHosts(
     isReachable(id) && reports.diskFailureOf(id) === "" && mayPromote(group, id);
   const desired = members.filter(({ id }) => hosts.includes(id));
   const extra = members.filter(({ id }) => !hosts.includes(id));
+  const voters = members.filter(({ voter }) => voter);
+  const leaving = extra.filter(({ voter }) => voter).map(({ id }) => id);
 
+  const mayLeaveFirst =
+    voters.length >= hosts.length &&
+    2 * voters.filter(({ id }) => isWorking(id)).length >= voters.length &&
+    (group.id !== 0 || !isRosterBehind(context));
+  const first = mayLeaveFirst ? leaving.find((node) => lost.includes(node)) : undefined;
   const ready = desired.find(
-    ({ id, voter }) => !voter && isWorking(id) && leadership.hasOutwaitedLease(id, group),
+    ({ id, voter }) =>
+      !voter && isWorking(id) && leadership.hasOutwaitedLease(id, group, first !== undefined),
   );
-  if (ready !== undefined) return { kind: "promote", id: ready.id };
+  if (ready !== undefined)
+    return first === undefined ? { kind: "promote", id: ready.id } : { kind: "demote", id: first };
   const learner = extra.find(({ voter }) => !voter);
   if (learner !== undefined && group.id !== 0 && group.membersAreSettled) {
     return { kind: "remove", id: learner.id };
@@ -132,8 +161,7 @@ function towardHosts(
     return { kind: "add", id: missing.id, address: missing.address };
   }
 
-  if (members.filter(({ voter }) => voter).length <= hosts.length) return null;
-  const leaving = extra.filter(({ voter }) => voter).map(({ id }) => id);
+  if (voters.length <= hosts.length) return null;
   const isComplete =
     desired.length === hosts.length && desired.every(({ id, voter }) => voter && isWorking(id));
   // The leader leaves last, so that its successor is one of the desired hosts.

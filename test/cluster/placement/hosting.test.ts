@@ -105,6 +105,32 @@ suite("cluster/hosting", (test) => {
     assertIntact(world, [1, 2, 3]);
   });
 
+  test("a group that replaces a lost host survives the failure of the new one at its promotion", () => {
+    const world = placedWorld({ nodes: 4, timings: { replaceAfterMs: 2_000 } });
+    world.node(4).kill();
+    world.pass(3_000);
+    moveTo(world, [1, 2, 3]);
+    const voters = (): string => votersAt(world.leader(1), 1).join();
+    world.until("node 4 is demoted", () => voters() !== "1,2,4");
+    assert.is(voters(), "1,2");
+    world.until("node 3 votes without waiting again", () => voters() === "1,2,3", 300);
+    world.node(3).kill();
+    world.pass(3_000);
+
+    assert.is(world.answered(world.node(1).write(1, setNx("other", "owner"))), OK);
+  });
+
+  test("a host that may only be restarting keeps its vote until its successor has one", () => {
+    const world = smallWorld();
+    world.node(4).kill();
+    world.pass(3_000);
+    moveTo(world, [1, 2, 3]);
+    const voters = (): string => votersAt(world.leader(1), 1).join();
+    world.until("the voters change", () => voters() !== "1,2,4");
+
+    assert.is(voters(), "1,2,3,4");
+  });
+
   test("[G2] a new member has no replica until it has a snapshot", () => {
     const world = smallWorld();
     const node = world.join(5);
