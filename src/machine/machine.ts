@@ -255,7 +255,7 @@ export class Machine {
         : this.#execute(operation, name);
       replies.push(reply);
       this.#keyspace.collections.settle();
-      this.#keyspace.votes.settle();
+      if (!this.#keyspace.votes.isSettled) this.#keyspace.votes.settle();
       events.endOperation();
       this.#keyspace.client = "";
       this.#serveWaiters();
@@ -400,7 +400,7 @@ export class Machine {
     const keyspace = this.#keyspace;
     do {
       keyspace.collections.settle();
-      keyspace.votes.settle();
+      if (!keyspace.votes.isSettled) keyspace.votes.settle();
       grantWaiters(keyspace);
     } while (serveBlockedPops(keyspace, this.#executor.commands) || !keyspace.votes.isSettled);
   }

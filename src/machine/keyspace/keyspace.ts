@@ -385,8 +385,9 @@ export class Keyspace implements KeyspacePort {
     item.deadlineMs = deadlineMs;
     this.#issueFencingToken(item);
     item.writtenMs = this.nowMs;
-    this.votes.creating(item);
     const database = this.database(db);
+    // Below that level, a broken Redlock lock conflicts with the key even if no vote is left.
+    if (this.mayHaveVotes || this.level < FEATURES.firstVote) this.votes.creating(item);
     database.append(item);
     database.touch(item);
     if (this.undo.journal !== null) this.undo.journal.records.push({ kind: "created", item });
@@ -459,7 +460,7 @@ export class Keyspace implements KeyspacePort {
   /** Changes a key's deadline and keeps its owner. */
   extend(item: Item, deadlineMs: Millis): void {
     this.#assertMayWrite(deadlineMs);
-    this.votes.changing(item);
+    if (this.mayHaveVotes) this.votes.changing(item);
     if (this.undo.journal !== null) this.undo.journal.records.push(changeOf(item));
     // Report no change for an equal deadline, or a client that sets it after every invalidation would loop
     // forever.
@@ -490,7 +491,7 @@ export class Keyspace implements KeyspacePort {
   }
 
   #write(item: Item, value: string, deadlineMs: Millis): void {
-    this.votes.changing(item, "broken");
+    if (this.mayHaveVotes) this.votes.changing(item, "broken");
     this.events.keyChanged(item.db, item.key);
     item.writtenMs = this.nowMs;
     const database = this.database(item.db);
@@ -524,7 +525,7 @@ export class Keyspace implements KeyspacePort {
   /** Like {@link remove}, without the keyspace notification. Used when a key is replaced, renamed or flushed. */
   displace(item: Item, ending: Ending = "released", reason = ""): void {
     assert(!this.#reading, "a read changes nothing [K2]");
-    this.votes.changing(item, ending);
+    if (this.mayHaveVotes) this.votes.changing(item, ending);
     if (item.content !== null) this.collections.removing(item, ending);
     const lock = lockOf(item);
     if (lock === null) this.locks.notifier.notifyOfItem(ending, item, null, reason);

@@ -56,6 +56,8 @@ interface Change {
 const STORED_VOTES_MIN = 3;
 
 export class VoteTally {
+  /** False while {@link settle} has work to do. Every operation checks it several times. */
+  isSettled = true;
   readonly #keyspace: Host;
   /** The keys whose Redlock votes must be recounted. Empty between operations. */
   readonly #changed = new NameMap<Change>();
@@ -73,10 +75,6 @@ export class VoteTally {
 
   get #takesFirstVote(): boolean {
     return this.#keyspace.level >= FEATURES.firstVote;
-  }
-
-  get isSettled(): boolean {
-    return this.#changed.size === 0 && this.#created.size === 0;
   }
 
   /** True if any Redlock database has a key. */
@@ -150,6 +148,7 @@ export class VoteTally {
         isAdoption: false,
       };
       this.#changed.set(key, change);
+      this.isSettled = false;
     }
     if (!change.databases.includes(db)) change.databases.push(db);
     return change;
@@ -174,7 +173,10 @@ export class VoteTally {
     const { db, key } = item;
     if (this.counts(db)) this.#changeOf(item);
     else if (db !== 0 && db !== REDLOCK_LOCKS_DATABASE) return;
-    else if (this.#isInUse(db === 0 ? REDLOCK_LOCKS_DATABASE : 0, key)) this.#created.add(key);
+    else if (this.#isInUse(db === 0 ? REDLOCK_LOCKS_DATABASE : 0, key)) {
+      this.#created.add(key);
+      this.isSettled = false;
+    }
   }
 
   /** Call this before a database is flushed. */
@@ -191,6 +193,7 @@ export class VoteTally {
   undone(): void {
     this.#changed.clear();
     this.#created.clear();
+    this.isSettled = true;
   }
 
   /** Deletes the votes of an owner whose lock was broken. */
