@@ -16,9 +16,10 @@ suite(
     test("status names the saturated node, and the balancer asks for no more nodes", async () => {
       const args = ["--replicas", "3", "--balance-interval", "2000", "--node-capacity", "100"];
       await withPaxlockCluster({ args }, async (cluster) => {
+        // Without pipelines, a fast processor would mostly wait for the disk.
         const load = new ManagedProcess({
           command: "redis-benchmark",
-          args: `-h 127.0.0.1 -p ${cluster.clientPort(1)} -q -l -n 100000000 -c 200 -r 10000 SET lock:__rand_int__ a NX PX 100`.split(
+          args: `-h 127.0.0.1 -p ${cluster.clientPort(1)} -q -l -n 100000000 -c 200 -P 32 -r 10000 SET lock:__rand_int__ a NX PX 100`.split(
             " ",
           ),
         });
