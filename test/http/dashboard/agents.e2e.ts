@@ -29,7 +29,7 @@ suite(
               await app.call("ACL", "LIST");
               await admin.call("AUTH", "billing", "old");
               return (
-                (await page.locator("tr", { hasText: /(NOPERM|WRONGPASS)billing/ }).count()) === 2
+                (await page.locator("tr", { hasText: /(NOPERM|WRONGPASS) billing/ }).count()) === 2
               );
             });
             await page
