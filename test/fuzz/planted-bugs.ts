@@ -18,7 +18,7 @@ export const PLANTED_BUGS: ReadonlyMap<string, PlantedBug> = new Map<string, Pla
       find: "this.#header(DOLLAR, text.length);",
       replace:
         'assert(text.length > 40 || !text.includes("\\xb5"), "planted"); this.#header(DOLLAR, text.length);',
-      failure: /internal error in the encoding of a reply.*planted/,
+      failure: /internal error in the encoding of a (reply|message).*planted/,
     },
   ],
   [
