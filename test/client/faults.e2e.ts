@@ -1027,8 +1027,10 @@ suite("client/lock: giving up", (test) => {
           }),
         ),
       );
-      await until("the holder waits, too", () => cluster.waiters("inner") === 1);
-      assert.is(cluster.waiters("outer"), 2);
+      await until(
+        "two requests wait, and so does the holder",
+        () => cluster.waiters("outer") === 2 && cluster.waiters("inner") === 1,
+      );
       cluster.free("inner");
       await Promise.all(tasks);
 
