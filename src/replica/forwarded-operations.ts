@@ -39,6 +39,8 @@ interface Origin {
   writes: number;
   /** The sequence number of the latest read that had to join a batch. Later reads must not overtake it. */
   loggedRead: number;
+  /** The highest sequence number of a write that has started. */
+  latestWrite: number;
 }
 
 /** Sends the reply to one operation back to its origin. */
@@ -135,7 +137,7 @@ export class ForwardedOperations {
     const { origin: node, boot, sequence } = sink;
     let origin = this.#origins.get(node);
     if (origin === undefined || origin.boot < boot) {
-      origin = { boot, running: new SequenceMap(), writes: 0, loggedRead: 0 };
+      origin = { boot, running: new SequenceMap(), writes: 0, loggedRead: 0, latestWrite: 0 };
       this.#origins.set(node, origin);
     }
     const name = { node, boot, sequence, floor };
@@ -144,9 +146,13 @@ export class ForwardedOperations {
       if (isNoOp(operation)) this.#proposals.cancel(name);
       return;
     }
+    // The network has reordered the messages. The origin checks a resent read against its connection's later writes.
+    if (sink.read && sink.attempt === 1 && sequence < origin.latestWrite)
+      return this.#reply(sink, "refused", errors.NOT_LEADING, 0);
     origin.running.add(sequence, sink);
     if (!sink.read) {
       origin.writes += 1;
+      origin.latestWrite = Math.max(origin.latestWrite, sequence);
       this.#context.load.add(1, this.#proposals.building().addForwarded(operation, sink, name));
       return;
     }

@@ -65,6 +65,24 @@ suite("replica/read-order", (test) => {
     assert.is(world.answered(send(get("k"))), "new");
   });
 
+  test("a read whose message is overtaken does not show a later write", () => {
+    const { world, leader, follower } = begin();
+    const { peerRequests } = leader.group(0);
+    const send = connect(follower);
+    let deliver = (): void => undefined;
+    peerRequests.received = (...message) => {
+      Reflect.deleteProperty(peerRequests, "received");
+      deliver = () => peerRequests.received(...message);
+    };
+    const read = send(get("k"));
+    world.pass(5);
+    assert.equal(world.answered(send(set("k", "new"))), OK);
+
+    deliver();
+
+    assert.match(textOf(world.answered(read)), READ_LOST);
+  });
+
   test("a read that is resent to a new leader, local or remote, does not show a later write", () => {
     for (const isOwn of [true, false]) {
       const { world, leader, follower } = begin();
