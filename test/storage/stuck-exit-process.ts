@@ -1,57 +1,38 @@
 /**
- * A process that exits with code 7 while its state thread is in a write that far exceeds the exit timeout.
+ * A process that exits with code 7 while its state thread is in a write that never ends.
  *
  * `stuck-exit-process.ts <folder>`
  */
+import { execFileSync } from "node:child_process";
 import { join } from "node:path";
-import { DATA_FILE } from "../../src/storage/format.ts";
-import { openStorage } from "../../src/storage/folder-storage.ts";
-import { StateFile } from "../../src/storage/state-file.ts";
+import { setTimeout as sleep } from "node:timers/promises";
+import { IDLE, REQUEST_WORD } from "../../src/storage/thread-protocol.ts";
 import { WorkThread } from "../../src/storage/work-thread.ts";
-import { listRows } from "../../src/storage/write-list.ts";
-import { META, stored } from "./support.ts";
 
-/** Long enough for a running thread to begin a write. */
-const TAKEN_UP_MS = 100;
 const EXIT_WAIT_MS = 50;
-/** Writing this many rows takes the thread seconds. */
-const ROWS = 3_000_000;
 
-const [directory = ""] = process.argv.slice(2);
-const { storage } = await openStorage({ directory, create: META });
-await storage.close();
-const state = StateFile.open(join(directory, DATA_FILE));
-const { sequence } = state;
-state.close();
-const onFatal = (error: Error): never => {
-  throw error;
-};
+// The thread's first write opens its directory. Opening a named pipe blocks like a stalled disk.
+const directory = join(process.argv[2] ?? "", "pipe");
+execFileSync("mkfifo", [directory]);
 const thread = new WorkThread("state-thread", {
   directory,
-  onFatal,
+  onFatal: (error) => {
+    throw error;
+  },
   onKill: console.error,
   exitWaitMs: EXIT_WAIT_MS,
 });
-const list = (number: number, rows: number): void => {
-  const bytes = new Uint8Array(8);
-  thread.bytes.reset();
-  thread.bytes.ordered(number);
-  const place = { group: 0, side: 1 } as const;
-  listRows(
-    thread.bytes,
-    place,
-    Array.from({ length: rows }, (_, row) => ({ row, bytes })),
-  );
-};
-// Start the thread first, so that it begins the next write immediately.
-list(sequence + 1, 1);
-await stored((done) => {
-  thread.write(done);
+
+// An exit cancels a write that has not started. Only the private control block shows when it has.
+const { notify } = Atomics;
+let control: Int32Array = new Int32Array(1);
+Object.assign(Atomics, {
+  notify: (array: Int32Array, index: number) => notify((control = array), index),
 });
-list(sequence + 2, ROWS);
+thread.bytes.ordered(1);
 thread.write(() => {
   console.log("the write was over before the exit");
 });
-Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, TAKEN_UP_MS);
+while (Atomics.load(control, REQUEST_WORD) !== IDLE) await sleep(10);
 console.log("exiting");
 process.exit(7);
