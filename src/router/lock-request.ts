@@ -319,6 +319,8 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
     if (this.#pop !== null) this.withdraw(errors.POP_UNKNOWN);
     else if (state.kind !== "queued" || state.grant === null) this.withdraw(errors.WAIT_UNKNOWN);
     else if (this.#isBound) this.withdraw(errors.WAIT_DOUBTFUL);
+    // An undo releases nothing once the receipt has ended.
+    else if (this.#undo !== null) this.#grantUnconfirmed(state.grant, errors.WAIT_UNKNOWN);
     else this.#grantUnconfirmed(state.grant, errors.WAIT_DOUBTFUL);
   }
 
@@ -438,6 +440,12 @@ export class LockRequest extends BlockedRequest implements Wait, RoutedSink, Cli
       if (routes.hasMoved) this.#host.lookUpInAllGroups(this);
       else this.elementLost();
     } else if (this.deadlineTick - requestTicks <= tick) {
+      // A status check misses a named wait's grant if it was taken over and its receipt has ended, or if the owner
+      // already held the lock. Only the undo can tell that nothing is left [S3].
+      if (this.#undo !== null) {
+        this.#cancel(null);
+        return;
+      }
       // Only the group of the first key was asked. The other locks may have been granted, and then moved,
       // even if this node knows of no move yet.
       const mayHoldLocks = (this.#keys?.length ?? 1) > 1;

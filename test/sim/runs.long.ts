@@ -72,6 +72,7 @@ suite(
       ["agents-1905", "messages continue while the host of their feed restarts"],
       ["new-1e57b455-973", "a stop does not wait for a cut link, and no resent write runs twice"],
       ["new-1e57b455-1300", "a paused agent gets the replies that a stopped node could not send"],
+      ["new-ea8ea175-288", "a resent wait does not time out if its grant has outlived its receipt"],
     ] as const)
       test(title, async () => void (await passed("--agents=any", `--seed=${seed}`)));
 
