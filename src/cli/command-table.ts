@@ -74,7 +74,7 @@ export const COMMANDS: readonly Command[] = [
         "paxlock agent --address host:port,... [--port port] [--config file]\n" +
         "       paxlock agent --ready [--wait time] [--port port] [--config file]",
       paragraphs: [
-        "Run the agent on the application's machine or in its pod. The application connects to redis://localhost:6379, or to the --port that you choose. When a node fails, the agent moves the connections to another node, and no request runs twice. The agent may start before the cluster.",
+        "Run the agent on the application's machine or in its pod. The application connects to redis://localhost:6379, or to the --port that you choose. When a node fails, the agent switches to another node, and no request runs twice. The agent may start before the cluster.",
         "With --user or a password, the agent logs in for the application. Otherwise, the application logs in itself. The addresses, the password and the certificates are read again when their files change, and on SIGHUP.",
         `SIGTERM and SIGINT stop the agent after it has delivered the outstanding replies, or after ${AGENT_STOP_MS / 1000} seconds. A second signal stops it immediately.`,
         "Exit codes: 0 graceful stop, or the agent is ready; 1 the port cannot be opened, or the agent is not ready; 2 invalid option or file.",

@@ -1,7 +1,7 @@
 /** The properties of a command that the server acts on, and that COMMAND does not report. */
 
 /**
- * What happens to an unanswered command when an agent moves its connection to another node.
+ * What happens to an unanswered command when its agent switches to another node.
  *
  * - `plain`: runs again on the next node, where a write finds its receipt.
  * - `setting`: like `plain`, but it changes the connection's state. It starts only when all earlier commands are

@@ -502,7 +502,7 @@ export class Server {
     if (this.#dispatch === null || connection.lifecycle.isEnding) return;
     if (this.#evacuation?.delays(args, connection, this.#host) !== true)
       this.#dispatch(args, connection);
-    // An HTTP client hears no announcement that would move it, so closing gives it a 503 response. An agent moves at once.
+    // An HTTP client hears no announcement that would move it, so closing gives it a 503 response. An agent switches at once.
     else if (this.#stopping || connection.session.rated !== "each" || connection.stream !== null)
       connection.dismiss();
   }
@@ -697,7 +697,7 @@ export class Server {
         connection.destroy();
         continue;
       }
-      // An agent moves its subscribers itself, if another node is ready.
+      // An agent switches its subscribers itself, if another node is ready.
       if (isUnready && connection.stream === null && mustMoveForMessages(connection)) {
         connection.kill();
         continue;
