@@ -117,7 +117,8 @@ function nextChange(
  *
  * A `lost` voter leaves just before its successor's promotion instead. With four voters of which one is lost, the
  * successor's failure would stop the group. A node that may only be restarting keeps its vote, because a group of two
- * voters cannot recover from the loss of a disk.
+ * voters cannot recover from the loss of a disk. If the successor fails before its promotion, the lost voter does not
+ * regain its vote.
  */
 function towardHosts(
   context: NodeContext,
