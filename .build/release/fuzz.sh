@@ -9,4 +9,9 @@ if ! node -e 'require("@jazzer.js/core")' 2>/dev/null && [[ ! -d .tmp/glibc ]]; 
 fi
 
 npm run --silent fuzz -- --planted
-npm run --silent fuzz -- --minutes="${FUZZ_MINUTES:-20}"
+# The nightly workflow sets SEED_PREFIX, so that an unchanged commit gets new inputs.
+seed=()
+if [[ -n ${SEED_PREFIX-} ]]; then
+  seed=(--seed=$((1 + $(cksum <<<"$SEED_PREFIX" | cut -d' ' -f1) % 2 ** 30)))
+fi
+npm run --silent fuzz -- --minutes="${FUZZ_MINUTES:-20}" "${seed[@]}"
