@@ -353,6 +353,8 @@ export class Router {
       resolve: (replies) => {
         const slot = replies.find((reply) => typeof reply === "number");
         if (slot !== undefined) request.slots.push(slot);
+        // The connection's later requests are still waiting, so a new search cannot see them.
+        else if (replies.includes(errors.READ_LOST)) request.isSearching = false;
         else
           this.#rejectIn(request.lane, (other) => other === request, replies.find(isError) ?? null);
         this.#advance(request.lane);

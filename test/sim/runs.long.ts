@@ -73,6 +73,7 @@ suite(
       ["new-1e57b455-973", "a stop does not wait for a cut link, and no resent write runs twice"],
       ["new-1e57b455-1300", "a paused agent gets the replies that a stopped node could not send"],
       ["new-ea8ea175-288", "a resent wait does not time out if its grant has outlived its receipt"],
+      ["new-7e1ab3eb-1607", "the search for a ticket is repeated after a handover"],
     ] as const)
       test(title, async () => void (await passed("--agents=any", `--seed=${seed}`)));
 
