@@ -109,12 +109,12 @@ suite(
           const { stdout } = await runPaxlock(["log", "dump", "--dir", paxlock.directory]);
           await paxlock.restart();
           assert.equal(await holderOf(await paxlock.client(), "k"), [address, "ops", "alice"]);
-          // Once a second, an idle node replaces its log with a checkpoint.
-          if (stdout.includes("checkpoint at index")) return null;
           const named = stdout
             .split("\n")
             .filter((line) => line.endsWith('name "ops", user "alice"'));
           for (const part of ['"bob"', '"orders"', "flush", "map-move"]) {
+            // Once a second, an idle node replaces its log with a checkpoint. One before the commands does no harm.
+            if (stdout.includes("checkpoint at index") && !stdout.includes(part)) return null;
             assert.ok(
               named.some((line) => line.includes(part)),
               `${part} in ${stdout}`,
