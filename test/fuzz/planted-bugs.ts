@@ -9,6 +9,9 @@ interface PlantedBug extends Patch {
   readonly hangSeconds?: number;
 }
 
+/** The speed of the machine decides which limit such an array reaches first. */
+const ENDLESS_ARRAY = /memory|timeout|Invalid array length|invalid size error/;
+
 export const PLANTED_BUGS: ReadonlyMap<string, PlantedBug> = new Map<string, PlantedBug>([
   [
     "command",
@@ -48,7 +51,7 @@ export const PLANTED_BUGS: ReadonlyMap<string, PlantedBug> = new Map<string, Pla
       file: "agent/frames.ts",
       find: "Array.from({ length: reader.u8() }, () => reader.text())",
       replace: "Array.from({ length: reader.varint() }, () => reader.text())",
-      failure: /memory|timeout|Invalid array length/,
+      failure: ENDLESS_ARRAY,
       hangSeconds: 5,
     },
   ],
@@ -59,7 +62,7 @@ export const PLANTED_BUGS: ReadonlyMap<string, PlantedBug> = new Map<string, Pla
       file: "wire/reply-codec.ts",
       find: "let left = reader.count(1); left > 0 && !reader.failed(); left--",
       replace: "let left = reader.varint(); left > 0; left--",
-      failure: /memory|timeout|Invalid array length/,
+      failure: ENDLESS_ARRAY,
       hangSeconds: 5,
     },
   ],
@@ -100,7 +103,7 @@ export const PLANTED_BUGS: ReadonlyMap<string, PlantedBug> = new Map<string, Pla
       file: "config/config-file.ts",
       find: "if (match === null) return null;",
       replace: "if (match === null) continue;",
-      failure: /memory|timeout|Invalid array length/,
+      failure: ENDLESS_ARRAY,
       hangSeconds: 5,
     },
   ],

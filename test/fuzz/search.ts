@@ -70,7 +70,7 @@ export async function search(options: Search): Promise<Outcome> {
   if (status === 0 && done !== null)
     return { hasPassed: true, summary: `${done[1]} inputs reached ${done[2]} edges`, inputs };
   const [reason = `exit status ${String(status)}`] =
-    /(?<=Uncaught Exception: ).*|libFuzzer: (timeout|out-of-memory).*|heap out of memory/.exec(
+    /(?<=Uncaught Exception: ).*|libFuzzer: (timeout|out-of-memory).*|heap out of memory|Fatal JavaScript .*/.exec(
       log,
     ) ?? [];
   return { hasPassed: false, summary: reason, inputs };
