@@ -212,7 +212,10 @@ function readCheckpoint({ values, directory }: ReadableFolder, group: GroupId): 
   if (checkpoint?.head.group !== group || !isIntact(checkpoint.meta)) {
     throw corrupt(directory, `the checkpoint of group ${group}`, "it is damaged");
   }
-  assert(checkpoint.head.cutThrough <= checkpoint.head.appliedIndex, "a cut is at most applied");
+  if (checkpoint.head.cutThrough > checkpoint.head.appliedIndex) {
+    const reason = "it discards log entries that it does not contain";
+    throw corrupt(directory, `the checkpoint of group ${group}`, reason);
+  }
   return checkpoint;
 }
 
