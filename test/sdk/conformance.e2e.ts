@@ -223,10 +223,13 @@ with paxlock.Paxlock([sys.argv[1]], ttl=60).lock("k"):
           const first = await rival();
           const job = client(LEASE_MS.short, [relay.url])(key, WAIT_MS);
           await untilQueued(observer, key, 1);
+          // A slow check of the queue makes a client repeat its request. After a recent repeat, no renewal is due.
+          relay.withholds = /LOCK\.ACQUIRE/i;
           await sleep(LEASE_MS.short / 3);
           const resume = relay.stallAfter(/LOCK\.RENEW/i);
           await first.release();
           const next = await rival({ waitMs: WAIT_MS });
+          relay.withholds = null;
           resume();
 
           await until(

@@ -127,8 +127,9 @@ export function kindScenes(test: Test): void {
             const job = driver.client(LEASE_MS.manual, [relay.url])([first, second], WAIT_MS);
             await untilQueued(observer, second, 1);
             const rival = observer.acquire(second, { waitMs: WAIT_MS });
+            // After a recent repeat of the request, no renewal would be due.
+            relay.withholds = /LOCK\.(ACQUIRE|RENEW)/i;
             await sleep(LEASE_MS.manual / 3);
-            relay.withholds = /LOCK\.RENEW/i;
             await holder.release();
             await observer.break(second);
             const next = await rival;
