@@ -1,5 +1,5 @@
 /** Checks the rules of `docs/writing-a-client.md` for the clients in `src/sdk` and the TypeScript client. */
-// runner: timed-light (checks when leases are renewed and lost)
+// runner: timed (five clients load both cores, and must still renew short leases)
 // runner: online
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
