@@ -74,6 +74,8 @@ suite(
       ["new-1e57b455-1300", "a paused agent gets the replies that a stopped node could not send"],
       ["new-ea8ea175-288", "a resent wait does not time out if its grant has outlived its receipt"],
       ["new-7e1ab3eb-1607", "the search for a ticket is repeated after a handover"],
+      ["new-77338fc2-238", "a watch ends within a second although its source of events is silent"],
+      ["new-77338fc2-550", "a subscription outlasts a new group's election and a silent source"],
     ] as const)
       test(title, async () => void (await passed("--agents=any", `--seed=${seed}`)));
 

@@ -16,6 +16,15 @@ const PAUSE_MS_MAX = { usual: 500, election: 1_500 };
 /** Matches the description of a wait for a subscription or a message. */
 const SUBSCRIBER_WAIT = / for (p?subscribe|the message) /;
 
+/**
+ * The longest waits for a group whose events come from a silent node.
+ *
+ * Allowed by known-limits.md: "Any frozen node can delay new or slow scripts by a second, and with placement also
+ * Pub/Sub messages, LOCK.WATCH and LOCK.TICKET."
+ * Allowed by scaling.md: "SUBSCRIBE and CLIENT TRACKING ON wait up to 2 seconds for each group"
+ */
+const SILENT_SOURCE_MS_MAX = { watch: 1_000, subscriptionToNewGroup: 2_000 };
+
 /** Matches the description of a wait for a script. */
 const SCRIPT_WAIT = / for (.*; )?EVAL /s;
 
@@ -28,6 +37,11 @@ export class PauseLimit {
   #silentNode: NodeId | null = null;
   /** True once a peer has seen that the silent node has, or waits for, the turn to run a new script. */
   #hasSilentTurn = false;
+  /** The host that each node has last asked for the events of each group. */
+  readonly #sources = new Map<string, NodeId>();
+  /** True once a node has depended on the silent node for the events of a group. */
+  #hasSilentSource = false;
+  #hasSilenceEnded = false;
   /** The number of groups, and when it last grew. */
   #newest = { groups: 0, atMs: 0 };
 
@@ -43,14 +57,16 @@ export class PauseLimit {
     this.#limitMs = PAUSE_MS_MAX.usual;
     if (silent === null) return;
     this.#silentNode = silent.id;
+    this.#hasSilentSource = [...this.#sources.values()].includes(silent.id);
     const leads = silent.core?.replica.groups.some(({ isLeader }) => isLeader) === true;
     const isSuccessor = [...this.#successors.values()].includes(silent.id);
     if (leads || isSuccessor) this.#limitMs = PAUSE_MS_MAX.election;
   }
 
-  /** Call this when the silent node answers again. A later handover to it needs no election. */
+  /** Call this when the silent node can answer again. A later handover to it needs no election. */
   endSilence(): void {
-    this.#cluster.network.onSend = null;
+    this.#hasSilenceEnded = true;
+    if (this.#silentNode === null) this.#cluster.network.onSend = null;
   }
 
   check(ms: number, what: () => string): void {
@@ -61,12 +77,20 @@ export class PauseLimit {
     // Without a local replica, a subscriber waits for a new group's first election, and for one lease period if the
     // source of a group's events is silent.
     // Allowed by known-limits.md: "Any frozen node can delay new or slow scripts by a second, and with placement also
-    // Pub/Sub messages."
+    // Pub/Sub messages"
     const hasNewGroup = nowMs - this.#newest.atMs < PAUSE_MS_MAX.election;
     const isFeedSlow =
       (this.#silentNode !== null && SUBSCRIBER_WAIT.test(what())) ||
       (hasNewGroup && / for p?subscribe /.test(what()));
     if (this.#swarm.placement !== "off" && isFeedSlow && ms <= PAUSE_MS_MAX.election) return;
+    if (this.#hasSilentSource) {
+      const { watch, subscriptionToNewGroup } = SILENT_SOURCE_MS_MAX;
+      if (/ for (.*; )?LOCK\.WATCH /s.test(what()) && ms <= watch) return;
+      // A subscriber waits for the first election, and then its node chooses the silent node as the source.
+      const awaitedNewGroup = nowMs - this.#newest.atMs < subscriptionToNewGroup;
+      if (awaitedNewGroup && / for p?subscribe /.test(what()) && ms <= subscriptionToNewGroup)
+        return;
+    }
     // The peers respect the turn of a silent node until its report is one second old; see `server/tenants/turns.ts`.
     // Allowed by known-limits.md: "Any frozen node can delay new or slow scripts by a second"
     if (this.#hasSilentTurn && SCRIPT_WAIT.test(what()) && ms <= PAUSE_MS_MAX.election) return;
@@ -74,7 +98,11 @@ export class PauseLimit {
   }
 
   #observe(from: NodeId, body: Uint8Array, to: NodeId): void {
-    if (this.#silentNode !== null && from !== this.#silentNode) {
+    if (this.#hasSilenceEnded && from === this.#silentNode) {
+      this.#cluster.network.onSend = null;
+      return;
+    }
+    if (this.#silentNode !== null && from !== this.#silentNode && !this.#hasSilenceEnded) {
       const demand = this.#cluster.nodes[from - 1]?.core?.reports.tenantDemandAt(
         this.#silentNode,
         0,
@@ -84,7 +112,11 @@ export class PauseLimit {
     const messages = decodePeerBody(body);
     if (typeof messages === "string") throw new Error(messages);
     for (const sent of messages) {
-      if (sent.kind !== "paxos") continue;
+      if (sent.kind === "feed-poll") {
+        this.#sources.set(`${from}/${sent.group}`, to);
+        this.#hasSilentSource ||= to === this.#silentNode;
+      }
+      if (sent.kind !== "paxos" || this.#hasSilenceEnded) continue;
       const { group, message } = sent;
       if (message.kind === "heartbeat" || message.kind === "accept") this.#successors.delete(group);
       if (message.kind !== "handover") continue;
