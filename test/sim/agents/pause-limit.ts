@@ -17,13 +17,14 @@ const PAUSE_MS_MAX = { usual: 500, election: 1_500 };
 const SUBSCRIBER_WAIT = / for (p?subscribe|the message) /;
 
 /**
- * The longest waits for a group whose events come from a silent node.
+ * The longest waits for a group whose events come from a silent node. A subscription must end before its node stops
+ * waiting, or a source that is never replaced would pass.
  *
  * Allowed by known-limits.md: "Any frozen node can delay new or slow scripts by a second, and with placement also
- * Pub/Sub messages, LOCK.WATCH and LOCK.TICKET."
+ * events, Pub/Sub messages, LOCK.WATCH and LOCK.TICKET."
  * Allowed by scaling.md: "SUBSCRIBE and CLIENT TRACKING ON wait up to 2 seconds for each group"
  */
-const SILENT_SOURCE_MS_MAX = { watch: 1_000, subscriptionToNewGroup: 2_000 };
+const SILENT_SOURCE_MS_MAX = { watch: 1_000, subscriptionToNewGroup: 1_900 };
 
 /** Matches the description of a wait for a script. */
 const SCRIPT_WAIT = / for (.*; )?EVAL /s;
@@ -42,8 +43,10 @@ export class PauseLimit {
   /** True once a node has depended on the silent node for the events of a group. */
   #hasSilentSource = false;
   #hasSilenceEnded = false;
-  /** The number of groups, and when it last grew. */
-  #newest = { groups: 0, atMs: 0 };
+  /** When the silent node sent its first message after the fault. */
+  #heardAtMs = Infinity;
+  /** The number of groups, and when it last grew. `isOpened` is false for the groups at the first check. */
+  #newest = { groups: 0, atMs: 0, isOpened: false };
 
   constructor(cluster: SimCluster, swarm: Swarm) {
     this.#cluster = cluster;
@@ -72,22 +75,24 @@ export class PauseLimit {
   check(ms: number, what: () => string): void {
     const { nowMs } = this.#cluster.events;
     const groups = Math.max(...this.#cluster.nodes.map(({ core }) => core?.groups.length ?? 0));
-    if (groups > this.#newest.groups) this.#newest = { groups, atMs: nowMs };
+    if (groups > this.#newest.groups)
+      this.#newest = { groups, atMs: nowMs, isOpened: this.#newest.groups > 0 };
     if (ms <= this.#limitMs) return;
     // Without a local replica, a subscriber waits for a new group's first election, and for one lease period if the
     // source of a group's events is silent.
     // Allowed by known-limits.md: "Any frozen node can delay new or slow scripts by a second, and with placement also
-    // Pub/Sub messages"
+    // events, Pub/Sub messages"
     const hasNewGroup = nowMs - this.#newest.atMs < PAUSE_MS_MAX.election;
     const isFeedSlow =
       (this.#silentNode !== null && SUBSCRIBER_WAIT.test(what())) ||
       (hasNewGroup && / for p?subscribe /.test(what()));
     if (this.#swarm.placement !== "off" && isFeedSlow && ms <= PAUSE_MS_MAX.election) return;
-    if (this.#hasSilentSource) {
+    if (this.#hasSilentSource && nowMs - ms < this.#heardAtMs) {
       const { watch, subscriptionToNewGroup } = SILENT_SOURCE_MS_MAX;
       if (/ for (.*; )?LOCK\.WATCH /s.test(what()) && ms <= watch) return;
       // A subscriber waits for the first election, and then its node chooses the silent node as the source.
-      const awaitedNewGroup = nowMs - this.#newest.atMs < subscriptionToNewGroup;
+      const awaitedNewGroup =
+        this.#newest.isOpened && nowMs - this.#newest.atMs < subscriptionToNewGroup;
       if (awaitedNewGroup && / for p?subscribe /.test(what()) && ms <= subscriptionToNewGroup)
         return;
     }
@@ -99,6 +104,7 @@ export class PauseLimit {
 
   #observe(from: NodeId, body: Uint8Array, to: NodeId): void {
     if (this.#hasSilenceEnded && from === this.#silentNode) {
+      this.#heardAtMs = this.#cluster.events.nowMs;
       this.#cluster.network.onSend = null;
       return;
     }
