@@ -18,7 +18,7 @@ import (
 )
 
 // Version is the Paxlock release that this module belongs to.
-const Version = "0.14.0"
+const Version = "0.15.0"
 
 // Client connects to one cluster. It is safe for concurrent use.
 type Client struct {
