@@ -4,7 +4,6 @@ import fc from "fast-check";
 import { CLIENT_OVERHEAD_BYTES, FIRST_TENANT_DATABASE } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { isError, OK } from "../../src/base/reply.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { bytesOf, memoryCeiling } from "../../src/machine/state-bytes.ts";
 import { suite } from "../support/suite.ts";
@@ -18,7 +17,6 @@ const ADMIN = "10.0.0.3:7 console";
 
 const BREAK = { kind: "lock-break", db: 0, key: "k", reason: "", address: "10.0.0.3:7" } as const;
 const FLUSH = { kind: "flush", db: 0 } as const;
-const BEFORE = { level: FEATURES.clientIdentity - 1 };
 
 const costOf = (client: string): number => CLIENT_OVERHEAD_BYTES + client.length;
 
@@ -125,15 +123,6 @@ suite("machine/client-identity", (test) => {
     ]);
   });
 
-  test("below the feature level, client identities change neither the state nor replies", () => {
-    const [named, plain] = [new LockRig(BEFORE), new LockRig(BEFORE)];
-    const operations = [lock("k", "a", 1_000), asking("j", "a")];
-    named.from(ALICE, ...operations);
-    plain.apply(...operations);
-    assert.is(named.machine.digest(), plain.machine.digest());
-    assert.equal(holderOf(named, "j"), ["10.0.0.1:1", null, null]);
-  });
-
   test("a client's identity counts as used memory once, until its last key is deleted", () => {
     const rig = new LockRig();
     rig.from(ALICE, set("a", "1"), set("b", "1"));
@@ -199,16 +188,14 @@ suite("machine/client-identity", (test) => {
       fc.property(
         fc.array(write, { minLength: 15 }),
         fc.integer({ min: 700, max: 4_000 }),
-        fc.constantFrom(FEATURES.releaseReserve - 1, FEATURES.releaseReserve),
-        (writes, stateBytesMax, level) => {
-          const [rig, disk] = [new LockRig({ stateBytesMax, level }), new Disk()];
+
+        (writes, stateBytesMax) => {
+          const [rig, disk] = [new LockRig({ stateBytesMax }), new Disk()];
           for (const [client, operation, isSaved] of writes) {
             const bytesMax = Math.max(stateBytesMax, rig.machine.inspect.stateBytes);
             rig.pass(1).from(client, operation);
             // A script may be a release, and a shared request may be a downgrade.
-            const hasReserve =
-              level === FEATURES.releaseReserve &&
-              ["eval", "lock-acquire"].includes(operation.kind);
+            const hasReserve = ["eval", "lock-acquire"].includes(operation.kind);
             const ceiling = hasReserve ? memoryCeiling(stateBytesMax) : bytesMax;
             assert.ok(rig.machine.inspect.stateBytes <= ceiling);
             if (isSaved) disk.write(rig.machine);
@@ -231,21 +218,15 @@ suite("machine/client-identity", (test) => {
     assert.is.not(digests[0], digests[1]);
   });
 
-  test("client identities move with their slots, unless the destination is below the feature level", () => {
-    const cases = [
-      [new Group(1), ["10.0.0.1:5", "worker", "alice"], costOf(ALICE)],
-      [new Group(1, BEFORE), ["", null, null], 0],
-    ] as const;
-    for (const [to, shown, bytes] of cases) {
-      const from = new Group(0);
-      from.from(ALICE, set("k", "a"));
-      from.apply(set("j", "a"));
-      from.move(to);
-      assert.equal(holderOf(to), shown);
-      assert.equal(
-        [from, to].map(({ machine }) => machine.inspect.stateBytes),
-        [0, 2 * bytesOf(1, 1) + bytes],
-      );
-    }
+  test("client identities move with their slots", () => {
+    const [from, to] = [new Group(0), new Group(1)];
+    from.from(ALICE, set("k", "a"));
+    from.apply(set("j", "a"));
+    from.move(to);
+    assert.equal(holderOf(to), ["10.0.0.1:5", "worker", "alice"]);
+    assert.equal(
+      [from, to].map(({ machine }) => machine.inspect.stateBytes),
+      [0, 2 * bytesOf(1, 1) + costOf(ALICE)],
+    );
   });
 });

@@ -2,12 +2,11 @@
 import * as assert from "uvu/assert";
 import type { ClusterMap } from "../../src/machine/cluster-map.ts";
 import { changedMap, decodeMap, foundedGroups } from "../../src/machine/cluster-map.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import { changedPlacement } from "../../src/machine/placement.ts";
 import { suite } from "../support/suite.ts";
 
 /** The number of groups after a second one is created on `nodes` nodes, in a cluster with three replicas. */
-function groupsAfterFounding(nodes: number, level: number): number {
+function groupsAfterFounding(nodes: number): number {
   const edit = { kind: "replicas", count: 3, hosts: [[1, 2, 3]] } as const;
   const map = changedPlacement(decodeMap("", 1), { expected: null, edit, note: null }, 0);
   const members = Array.from({ length: nodes }, (_, index) => ({
@@ -16,16 +15,14 @@ function groupsAfterFounding(nodes: number, level: number): number {
     voter: true,
   }));
   const change = { kind: "found", groups: 2, members } as const;
-  return foundedGroups(changedMap(map as ClusterMap, change, { wallMs: 0, level }) as ClusterMap);
+  return foundedGroups(
+    changedMap(map as ClusterMap, change, { wallMs: 0, level: 17 }) as ClusterMap,
+  );
 }
 
 suite("machine/cluster-map", (test) => {
   test("a group is not created with the members that were chosen before PAXOS.REPLICAS", () => {
-    assert.is(groupsAfterFounding(5, FEATURES.checkedFounding), 1);
-    assert.is(groupsAfterFounding(3, FEATURES.checkedFounding), 2);
-  });
-
-  test("an older log that created a group with outdated members replays unchanged", () => {
-    assert.is(groupsAfterFounding(5, FEATURES.checkedFounding - 1), 2);
+    assert.is(groupsAfterFounding(5), 1);
+    assert.is(groupsAfterFounding(3), 2);
   });
 });

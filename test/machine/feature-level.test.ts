@@ -1,36 +1,36 @@
 /** How the feature level of a state machine is raised and persisted. */
 import * as assert from "uvu/assert";
-import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
+import { FEATURE_LEVEL, FEATURES, LEAST_FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { suite } from "../support/suite.ts";
 import { Disk, localEntry, newMachine, Rig, set } from "./machine-fixture.ts";
 
 const CLOCKS = { nowMs: 1, wallMs: 1 } as const;
 
 suite("machine/feature-level", (test) => {
-  test("feature levels are consecutive, starting at 1", () => {
+  test("every feature level since the least one has a feature", () => {
     const levels = new Set<number>(Object.values(FEATURES));
 
-    assert.is(levels.size, FEATURE_LEVEL);
-    for (let level = 1; level <= FEATURE_LEVEL; level += 1) assert.ok(levels.has(level));
+    for (let level = LEAST_FEATURE_LEVEL + 1; level <= FEATURE_LEVEL; level += 1)
+      assert.ok(levels.has(level));
   });
 
   test("the state keeps the highest feature level that an entry has named", () => {
-    const machine = newMachine({ featureLevel: 7 });
+    const machine = newMachine({ featureLevel: 27 });
 
-    const levels = [0, 1, 0, 7, 3].map((level, index) => {
+    const levels = [17, 1, 0, 27, 23].map((level, index) => {
       machine.apply(localEntry({ level, ...CLOCKS, operations: [] }), index + 1);
       return machine.level;
     });
 
-    assert.equal(levels, [0, 1, 1, 7, 7]);
+    assert.equal(levels, [17, 17, 17, 27, 27]);
   });
 
   test("an entry of a feature level that the node does not know ends the process", () => {
-    const machine = newMachine({ featureLevel: 7 });
+    const machine = newMachine({ featureLevel: 27 });
 
     assert.throws(
-      () => machine.apply(localEntry({ level: 8, ...CLOCKS, operations: [] }), 1),
-      /an entry has feature level 8, .* up to 7; start the newest release/,
+      () => machine.apply(localEntry({ level: 28, ...CLOCKS, operations: [] }), 1),
+      /an entry has feature level 28, .* up to 27; start the newest release/,
     );
   });
 
@@ -38,24 +38,18 @@ suite("machine/feature-level", (test) => {
     const machine = newMachine();
     const proposal = { node: 1, boot: 1, number: 9, after: 8 };
 
-    machine.apply({ ...localEntry({ level: 7, ...CLOCKS, operations: [] }), proposal }, 1);
+    machine.apply({ ...localEntry({ level: 17, ...CLOCKS, operations: [] }), proposal }, 1);
 
     assert.is(machine.level, 0);
   });
 
-  test("scripts are compiled, parsed and run according to the state's feature level", () => {
+  test("scripts are parsed according to the state's feature level", () => {
     const seen: number[] = [];
     const rig = new Rig({
-      ...{ level: 5, featureLevel: 5 },
+      ...{ level: 25, featureLevel: 25 },
       scripts: {
-        compile: (_sha, _body, level) => {
-          seen.push(level);
-          return null;
-        },
-        run: ({ level }, host) => {
-          seen.push(level);
-          return { kind: "done", reply: host.call(["x"]) };
-        },
+        compile: () => null,
+        run: (_run, host) => ({ kind: "done", reply: host.call(["x"]) }),
       },
       commands: {
         execute: () => null,
@@ -68,17 +62,17 @@ suite("machine/feature-level", (test) => {
 
     rig.evaluate([]);
 
-    assert.equal(seen, [5, 5, 5]);
+    assert.equal(seen, [25]);
   });
 
   test("the feature level is in the digest, and a checkpoint keeps it", () => {
-    const digests = [0, 1, 7].map((level) => {
-      const rig = new Rig({ level, featureLevel: 7 });
+    const digests = [17, 18, 27].map((level) => {
+      const rig = new Rig({ level, featureLevel: 27 });
       rig.apply(set("k", "v"));
       const disk = new Disk();
       disk.write(rig.machine);
 
-      const restored = disk.restore({ featureLevel: 7 });
+      const restored = disk.restore({ featureLevel: 27 });
 
       assert.is(restored.level, level);
       assert.is(restored.digest(), rig.machine.digest());

@@ -227,29 +227,22 @@ suite("machine/history", (test) => {
     assert.equal(recordings(), [{ keys: [], offSinceMs }]);
   });
 
-  test("from level 10, a renamed sink keeps the buffer and a long key is shortened to its stored form", () => {
+  test("a renamed sink keeps the buffer and a long key is shortened to its stored form", () => {
     const key = "\xff".repeat(60_000);
-    for (const level of [9, 10]) {
-      const rig = new LockRig({ level });
-      rig.apply(configure(1), lock(key, "a", 1_000));
-      assert.is(rig.machine.inspect.outbox.bytes < 1_000, level === 10);
-      assert.is(eventsOf(rig).map(storedKey).at(-1), storedText(key));
-      rig.apply(configure(2, { sinks: ["a", "b"] }), configure(3, { sinks: ["b"] }));
+    const rig = new LockRig();
+    rig.apply(configure(1), lock(key, "a", 1_000));
+    assert.ok(rig.machine.inspect.outbox.bytes < 1_000);
+    assert.is(eventsOf(rig).map(storedKey).at(-1), storedText(key));
+    rig.apply(configure(2, { sinks: ["a", "b"] }), configure(3, { sinks: ["b"] }));
 
-      assert.is(rig.machine.inspect.outbox.sinks[0]?.start, level === 10 ? 0 : 2);
-    }
+    assert.is(rig.machine.inspect.outbox.sinks[0]?.start, 0);
   });
 
   test("events that a removed sink never stored are counted for its successor", () => {
     const afterPause = recording();
     afterPause.apply(...locks(4), configure(2, { sinks: [] }), configure(3, { sinks: ["b"] }));
-    const duringUpgrade = new LockRig({ level: 9 });
-    duringUpgrade.apply(configure(1), ...locks(4), configure(2, { sinks: ["a", "b"] }));
-    Object.assign(duringUpgrade, { level: 10 });
-    duringUpgrade.apply(configure(3, { sinks: ["b"] }));
 
-    for (const { machine } of [afterPause, duringUpgrade])
-      assert.is(machine.inspect.outbox.sinks[0]?.dropped, 5);
+    assert.is(afterPause.machine.inspect.outbox.sinks[0]?.dropped, 5);
   });
 
   test("rewinding a sink's cursor twice counts its lost events once, and excludes those still buffered", () => {

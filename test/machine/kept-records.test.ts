@@ -3,7 +3,6 @@ import * as assert from "uvu/assert";
 import { isError, OK } from "../../src/base/reply.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import { planCommand } from "../../src/commands/table.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import { elementOperation } from "../../src/machine/locks/pops/elements.ts";
 import { lookUpOperation, requestStates } from "../../src/machine/locks/find-request.ts";
 import type { Asker } from "../../src/machine/locks/lock-operation.ts";
@@ -43,18 +42,16 @@ suite("machine/kept-records", (test) => {
     assert.match(JSON.stringify(last), "element");
   });
 
-  test("stored replies to blocked pops can fill the group's memory only below the feature level", () => {
-    for (const level of [FEATURES.keptImmediatePops - 1, FEATURES.keptImmediatePops]) {
-      const rig = new Rig({ ...OPTIONS, level });
-      for (let request = 1; request <= ROUNDS; request += 1) {
-        rig.apply(operationOf("BLPOP queue 0.001", request));
-        rig.pass(2);
-      }
-
-      const reply = rig.apply(lock("job", "x".repeat(2_000), 1_000));
-
-      assert.is(isError(reply), level < FEATURES.keptImmediatePops);
+  test("stored replies to blocked pops cannot fill the group's memory", () => {
+    const rig = new Rig(OPTIONS);
+    for (let request = 1; request <= ROUNDS; request += 1) {
+      rig.apply(operationOf("BLPOP queue 0.001", request));
+      rig.pass(2);
     }
+
+    const reply = rig.apply(lock("job", "x".repeat(2_000), 1_000));
+
+    assert.not(isError(reply));
   });
 
   test("a blocking pop frees memory in a group that is at its limit", () => {

@@ -9,7 +9,6 @@ import { machineCommands } from "../../src/commands/machine-commands.ts";
 import type { Entry, OperationOrigin } from "../../src/machine/entry.ts";
 import { NO_ORIGINS } from "../../src/machine/entry.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
-import { downgrade } from "../../src/machine/legacy/json-commands.ts";
 import type { MachineOptions } from "../../src/machine/machine.ts";
 import { Machine } from "../../src/machine/machine.ts";
 import type {
@@ -152,14 +151,14 @@ export class Rig {
   /** Applies one entry, and returns the reply to its last operation. */
   apply(...operations: readonly Operation[]): Reply {
     const { level, nowMs, wallMs, machine } = this;
-    const entry = localEntry({ level, nowMs, wallMs, operations: this.#logged(operations) });
+    const entry = localEntry({ level, nowMs, wallMs, operations });
     return machine.apply(entry, machine.appliedIndex + 1).at(-1) ?? null;
   }
 
   /** Like {@link apply}, for operations that one client sent. */
   from(client: ClientIdentity, ...operations: readonly Operation[]): Reply {
     const { level, nowMs, wallMs, machine } = this;
-    const entry = localEntry({ level, nowMs, wallMs, operations: this.#logged(operations) });
+    const entry = localEntry({ level, nowMs, wallMs, operations });
     const clients = operations.map(() => client);
     return machine.apply({ ...entry, clients }, machine.appliedIndex + 1).at(-1) ?? null;
   }
@@ -170,14 +169,9 @@ export class Rig {
     origins: readonly Omit<OperationOrigin, "index">[],
   ): Reply[] {
     const { level, nowMs, wallMs, machine } = this;
-    const local = localEntry({ level, nowMs, wallMs, operations: this.#logged(operations) });
+    const local = localEntry({ level, nowMs, wallMs, operations });
     const entry = { ...local, origins: withIndexes(origins) };
     return machine.apply(entry, machine.appliedIndex + 1);
-  }
-
-  /** The operations as a leader logs them at this level. */
-  #logged(operations: readonly Operation[]): Operation[] {
-    return operations.map((operation) => downgrade(operation, this.level));
   }
 
   read(operation: Operation): Reply {

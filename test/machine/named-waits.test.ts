@@ -5,7 +5,6 @@ import { RECEIPT_KEPT_MS, RECEIPT_WAIT_REPLY_BYTES_MAX } from "../../src/base/li
 import type { Reply } from "../../src/base/reply.ts";
 import { errorReply } from "../../src/base/reply.ts";
 import * as errors from "../../src/machine/error-replies.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import { UNDO } from "../../src/machine/receipts/named-waits.ts";
 import { isMoved, QUEUED } from "../../src/machine/results.ts";
 import { suite } from "../support/suite.ts";
@@ -231,24 +230,19 @@ suite("machine/named waits", (test) => {
   });
 
   test("a request that cannot run again has UNKNOWN as its result, and not nil", () => {
-    for (const [level, reply] of [
-      [FEATURES.finalWaits, errors.RESEND_UNKNOWN],
-      [FEATURES.namedWaits, null],
-    ] as const) {
-      const rig = new Group(0, { level });
-      const wait = NamedWait.lock("a", { sequence: { id: "id", number: 1 } });
-      rig.acquire("k", "holder");
-      wait.send(rig, 1);
-      wait.undo(rig, 1);
+    const rig = new Group(0);
+    const wait = NamedWait.lock("a", { sequence: { id: "id", number: 1 } });
+    rig.acquire("k", "holder");
+    wait.send(rig, 1);
+    wait.undo(rig, 1);
 
-      assert.is(wait.send(rig, 2), errors.RESEND_UNKNOWN);
-      assert.equal(stateOf(rig.machine, wait.asker(2)), {
-        reply,
-        elsewhere: false,
-        endsMs: 0,
-        keys: 1,
-      });
-    }
+    assert.is(wait.send(rig, 2), errors.RESEND_UNKNOWN);
+    assert.equal(stateOf(rig.machine, wait.asker(2)), {
+      reply: errors.RESEND_UNKNOWN,
+      elsewhere: false,
+      endsMs: 0,
+      keys: 1,
+    });
   });
 
   test("CLIENT UNBLOCK ends a wait for good, before or after the next attempt", () => {
@@ -346,18 +340,6 @@ suite("machine/named waits", (test) => {
 
       assert.equal(run(owner, "lpop", "jobs", "9"), ["x", "y"]);
     }
-  });
-
-  test("the end of a stream leaves a pop from before level 17 to its node, which can put the element back", () => {
-    const rig = new Group(0, { level: FEATURES.endedStreams - 1 });
-    const wait = NamedWait.pop("a", ["jobs"]);
-    wait.send(rig, 1);
-    Object.assign(rig, { level: FEATURES.endedStreams });
-    run(rig, "rpush", "jobs", "x", "y");
-    wait.end(rig, 1);
-
-    assert.is(wait.undo(rig, 1), UNDO.nothingLeft);
-    assert.equal(run(rig, "lpop", "jobs", "9"), ["x", "y"]);
   });
 
   test("the end of a stream tries again to put back an element that its key has refused", () => {

@@ -7,13 +7,12 @@ import { acquireOperation } from "../../src/machine/locks/lock-operation.ts";
 import type { Operation, OperationOf } from "../../src/machine/operation.ts";
 import {
   limitError,
-  levelOf,
   readOperation,
   sizeOf,
   writeOperation,
 } from "../../src/machine/operations/table.ts";
 import { suite } from "../support/suite.ts";
-import { kinds, operationOf } from "../wire/samples.ts";
+import { operationOf } from "../wire/samples.ts";
 
 function sample<Kind extends Operation["kind"]>(kind: Kind): OperationOf<Kind> {
   return fc.sample(operationOf(kind), { numRuns: 1, seed: 1 })[0] as OperationOf<Kind>;
@@ -53,15 +52,5 @@ suite("machine/operations", (test) => {
     const decoded = readOperation(reader, reader.u8());
 
     assert.equal(Object.keys(decoded ?? {}), Object.keys(parsed));
-  });
-
-  test("an operation that release 0.2.0 cannot decode needs a feature level above 5", () => {
-    for (const kind of kinds) {
-      const operation = sample(kind);
-      const [code = 0] = encode(operation);
-      const isKnown = code <= 56 || code === 70;
-
-      assert.ok(isKnown || levelOf(operation) > 5, kind);
-    }
   });
 });

@@ -4,20 +4,17 @@ import { Prng } from "../../src/base/prng.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { OK } from "../../src/base/reply.ts";
 import { HELD_ELSEWHERE, STATE_TOO_LARGE, WRONG_TYPE } from "../../src/machine/error-replies.ts";
-import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
 import type { LockAcquireOperation } from "../../src/machine/locks/lock-operation.ts";
 import { QUEUED } from "../../src/machine/results.ts";
-import { quorumToLog } from "../../src/replica/redlock-quorum.ts";
 import { redlockDatabase } from "../../src/server/server.ts";
 import { newEngine, shaOf } from "../script/script-fixture.ts";
 import { eventsOf } from "../support/events.ts";
 import { suite } from "../support/suite.ts";
 import { commandOf, CommandRig } from "./locks/command-rig.ts";
 import { askingAll, field, permits, SHARED, WAIT, withOptions } from "./locks/lock-rig.ts";
-import { Disk, localEntry } from "./machine-fixture.ts";
+import { Disk } from "./machine-fixture.ts";
 
 const LEASE_MS = 1_000;
-const BEFORE = FEATURES.firstVote - 1;
 
 /** Stands in for a node id to address the main port. */
 const MAIN = 0;
@@ -51,14 +48,6 @@ class Ports extends CommandRig {
   script(port: number, body: string, keys: readonly string[], ...args: string[]): Reply {
     const db = dbOf(port);
     return this.apply({ kind: "eval", db, sha: shaOf(body), body, keys, args, readOnly: false });
-  }
-
-  /** Applies an entry with a quorum or a higher feature level. */
-  log(fields: { readonly redlockQuorum?: number; readonly level?: number }): this {
-    const { machine, nowMs, wallMs } = this;
-    const entry = { ...localEntry({ nowMs, wallMs, operations: [] }), level: BEFORE, ...fields };
-    machine.apply(entry, machine.appliedIndex + 1);
-    return this;
   }
 
   get owner(): string {
@@ -436,44 +425,6 @@ suite("machine/port-exclusion", (test) => {
     assert.is(rig.owner, "", "the remaining vote forms no new lock");
   });
 
-  for (const how of ["upgrade", "move"]) {
-    test(`votes below the former quorum become a lock at the ${how}, and a lock keeps its token`, () => {
-      const old = new Ports(0, { level: BEFORE }).log({ redlockQuorum: 2 });
-      old.vote("alice", 1);
-      old.at([1, 2, 3], "set full bob px 1000");
-      const token = old.tokenOf("full", "bob");
-      const rig = how === "move" ? new Ports(1) : old.log({ level: FEATURE_LEVEL });
-      if (how === "move") old.move(rig);
-
-      assert.equal([rig.owner, rig.vote("carol", 2, MAIN)], ["alice", [null, null]]);
-      assert.is(rig.tokenOf("full", "bob"), token);
-      rig.at([1, 2], "del full");
-      assert.equal(rig.holders("full", "owner"), []);
-    });
-  }
-
-  test("two holders from before the upgrade are reported, and both exclude a third", () => {
-    const rig = new Ports(0, { level: BEFORE }).log({ redlockQuorum: 2 });
-    rig.vote("alice", 1);
-    rig.vote("bob", MAIN);
-    rig.log({ level: FEATURE_LEVEL });
-
-    assert.is(eventsOf(rig.machine, "redlock-conflict").length, 1);
-    assert.equal(rig.at([1, MAIN], "pexpire k 1000"), [1, 1]);
-    rig.unlock("bob", MAIN);
-    assert.equal(rig.vote("carol", MAIN, 2), [null, null]);
-  });
-
-  test("a group below the level ends a moved lock with its votes", () => {
-    const [rig, old] = [new Ports(0), new Ports(1, { level: BEFORE })];
-    rig.vote("alice", 1);
-    rig.move(old);
-
-    assert.is(old.owner, "alice");
-    old.unlock("alice", 1);
-    assert.is(old.owner, "");
-  });
-
   test("at the memory limit, every accepted vote of a script has its lock [K5]", async () => {
     const scripts = await newEngine();
     for (let stateBytesMax = 3_000; stateBytesMax < 3_600; stateBytesMax += 40) {
@@ -486,13 +437,6 @@ suite("machine/port-exclusion", (test) => {
       assert.ok(rig.machine.inspect.stateBytes <= stateBytesMax);
       assert.equal(rig.at([1], `set k ${"x".repeat(900)} px 9`), [STATE_TOO_LARGE]);
     }
-  });
-
-  test("a leader logs no quorum", () => {
-    const leader = { level: FEATURE_LEVEL, members: 3, redlockQuorum: 2 };
-    const vote = commandOf("set k alice px 9", dbOf(1));
-
-    assert.is(quorumToLog(new Ports(0).after(1).machine, [vote], leader), 0);
   });
 
   test("the record of a break is visible on the main port", () => {

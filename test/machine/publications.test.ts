@@ -8,7 +8,6 @@ import {
 } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { EvalOperation } from "../../src/machine/operation.ts";
 import { suite } from "../support/suite.ts";
 import type { Program, PublishStep, Step } from "./machine-fixture.ts";
@@ -142,15 +141,6 @@ suite("machine/publications", (test) => {
     }
     assert.equal(rig.apply(script(publish("c"))), [0]);
     assert.equal(told(rig), ["c m"]);
-  });
-
-  test("below the feature level, a script may publish 256 messages", () => {
-    const rig = new Rig({ level: FEATURES.moreMessages - 1 });
-    const many = Array.from({ length: 256 }, () => publish("a"));
-    rig.apply(script(...many));
-    assert.is(told(rig).length, 256);
-    const reply = rig.apply(script(...many, publish("a")));
-    assert.match(textOf(reply), /^LIMIT a script publishes 256 messages/);
   });
 
   test("a script that exceeds its entry's message limit gets TRYAGAIN, and smaller ones still run", () => {

@@ -11,7 +11,6 @@ import {
 import type { Reply } from "../../src/base/reply.ts";
 import { errorReply, NIL_ARRAY, OK } from "../../src/base/reply.ts";
 import * as errors from "../../src/machine/error-replies.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { isMoved } from "../../src/machine/results.ts";
 import type { ScriptEngine } from "../../src/machine/script/port.ts";
@@ -397,16 +396,14 @@ suite("machine/receipts in slot moves", (test) => {
   });
 
   test("[S1] the parts of a batch of renewals each run once, even if they meet in one group", () => {
-    for (const level of [FEATURES.batchReceipts - 1, FEATURES.batchReceipts]) {
-      const group = new Group(0, { commands: programCommands, level });
-      const script = evaluation({ steps: [INCR], end: "done" });
-      const part = (...keys: string[]) => applyNamed(group, FIRST, { ...script, keys });
-      const replies = [part("a", "b"), part("c")];
+    const group = new Group(0, { commands: programCommands });
+    const script = evaluation({ steps: [INCR], end: "done" });
+    const part = (...keys: string[]) => applyNamed(group, FIRST, { ...script, keys });
+    const replies = [part("a", "b"), part("c")];
 
-      assert.equal([part("a", "b"), part("c")], replies);
-      assert.is(part("a", "c"), errors.RESEND_UNKNOWN);
-      assert.is(group.read(get("n")), level < FEATURES.batchReceipts ? "1" : "2");
-    }
+    assert.equal([part("a", "b"), part("c")], replies);
+    assert.is(part("a", "c"), errors.RESEND_UNKNOWN);
+    assert.is(group.read(get("n")), "2");
   });
 
   test("[S1] a script without keys runs once, although its slot is not known", () => {

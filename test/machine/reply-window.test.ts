@@ -210,20 +210,6 @@ suite("machine/reply-window", (test) => {
     assert.is(rig.read(get("n")), "1");
   });
 
-  test("at feature level 1, a script that got NOSCRIPT runs when it is resent with its body", () => {
-    const rig = new Rig({ level: 1 });
-    const script = evaluation({ steps: [increment("n", 1) as never], end: "done" });
-
-    const [asked] = rig.forwarded([{ ...script, body: null }], [from(1)]);
-    const [done] = rig.forwarded([script], [from(1)]);
-    const [again] = rig.forwarded([{ ...script, body: null }], [from(1)]);
-
-    assert.is(asked, SCRIPT_BODY_NEEDED);
-    assert.equal(done, [1]);
-    assert.equal(again, [1]);
-    assert.is(rig.read(get("n")), "1");
-  });
-
   test("a sequence number too far beyond the start of the reply window is rejected, and can be retried", () => {
     const rig = new Rig();
     const far = from(1 + FORWARDED_OPERATIONS_MAX);

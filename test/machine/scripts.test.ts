@@ -6,7 +6,6 @@ import {
   EVALUATED_SCRIPT_BYTES_MAX,
   EVALUATED_SCRIPTS_MAX,
   LOADED_SCRIPT_BYTES_MAX,
-  LOADED_SCRIPTS_MAX,
 } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
@@ -27,7 +26,6 @@ import {
   many,
   expire,
   pttl,
-  rename,
   ProgramEngine,
   Rig,
   scan,
@@ -36,7 +34,6 @@ import {
 } from "./machine-fixture.ts";
 import { RandomOperations } from "./random-operations.ts";
 import { keySlot } from "../../src/base/key-slots.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 
 const READ_ONLY = errorReply("ERR Write commands are not allowed from read-only scripts.");
 
@@ -109,23 +106,6 @@ suite("machine/scripts", (test) => {
     assert.is(rig.read(get("a")), null);
   });
 
-  test("below the feature level for moves, a foreign key gives CROSSSLOT and the script continues", () => {
-    const rig = new Rig({ ...SECOND_OF_TWO, level: FEATURES.moves - 1 });
-    const foreign = [
-      get(FOREIGN),
-      many("delete", "a", FOREIGN),
-      rename("a", FOREIGN),
-      set("a", "v"),
-    ];
-
-    const replies = rig.evaluate(foreign) as Reply[];
-
-    for (const reply of replies.slice(0, 3)) {
-      assert.match((reply as { text: string }).text, /^CROSSSLOT .*\{hash tag\}/);
-    }
-    assert.is(replies[3], OK);
-  });
-
   test("commands over all keys are refused where the group holds only a part of them", () => {
     const whole = [scan(0, 9), database("dbsize"), database("randomkey")];
     whole.push({ kind: "flush", db: null });
@@ -134,14 +114,6 @@ suite("machine/scripts", (test) => {
     assert.match(rolledBack.text, /^CROSSSLOT .*outside of the script; the script was rolled back/);
     assert.is(current.read(get("a")), null);
 
-    const part = new Rig({ ...SECOND_OF_TWO, level: FEATURES.limitRollback - 1 });
-    part.apply(set("k", "v"));
-
-    for (const reply of part.evaluate(whole) as Reply[]) {
-      assert.match((reply as { text: string }).text, /^CROSSSLOT .*outside of the script/);
-    }
-
-    assert.is(part.read(get("k")), "v");
     const only = new Rig();
     only.apply(set("k", "v"));
     assert.equal(only.evaluate(whole), [[0, ["k"]], 1, "k", OK]);
@@ -223,7 +195,7 @@ suite("machine/scripts", (test) => {
     ];
     for (const [operation, shortCut] of shortCuts) {
       for (const key of ["k", "absent", FOREIGN]) {
-        const group = key === FOREIGN ? { ...SECOND_OF_TWO, level: FEATURES.moves - 1 } : {};
+        const group = key === FOREIGN ? SECOND_OF_TWO : {};
         for (const readOnly of [false, true]) {
           const named = "keys" in operation ? { ...operation, keys: [key] } : { ...operation, key };
           const program = new Rig(group);
@@ -234,7 +206,9 @@ suite("machine/scripts", (test) => {
           const script = evaluation({ steps: [named as Operation], end: "done" }, { readOnly });
           for (const rig of [program, native]) rig.apply(lock("k", "me", 50));
 
-          const [expected] = program.apply(script) as Reply[];
+          // A foreign key aborts the script, whose reply is then no list.
+          const reply = program.apply(script);
+          const [expected] = Array.isArray(reply) ? (reply as Reply[]) : [reply];
           assert.equal(native.apply(script), expected, `${operation.kind} ${key}`);
           assert.is(native.machine.digest(), program.machine.digest());
         }
@@ -286,18 +260,16 @@ suite("machine/scripts", (test) => {
     assert.ok(has(script(1)));
   });
 
-  test("SCRIPT LOAD pins a script that EVAL cached, and in an older log rejects scripts beyond its limit", () => {
-    const rig = new Rig({ level: FEATURES.releaseReserve - 1 });
+  test("SCRIPT LOAD pins a script that EVAL cached, and SCRIPT FLUSH removes it", () => {
+    const rig = new Rig();
     rig.apply(script(0));
     assert.is(rig.apply(load(script(0))), script(0).sha);
-    for (let number = 1; number < LOADED_SCRIPTS_MAX; number += 1) rig.apply(load(script(number)));
+    for (let number = 1; number <= EVALUATED_SCRIPTS_MAX; number += 1) rig.apply(script(number));
+    assert.ok(rig.machine.inspect.hasScript(script(0).sha));
 
-    const refused = rig.apply(load(script(-1))) as { text: string };
-
-    assert.match(refused.text, /^OOM .*SCRIPT FLUSH/);
-    assert.is(rig.apply(load(script(0))), script(0).sha, "one that is there is no more");
-    assert.equal(rig.apply(script(-1)), [null], "EVAL still runs");
     rig.apply({ kind: "script-flush" });
+
+    assert.not(rig.machine.inspect.hasScript(script(0).sha));
     assert.is(rig.apply(load(script(-1))), script(-1).sha);
     const { scriptsFlushedBelow, nextRow } = rig.machine.checkpoints.take().meta;
     assert.is(scriptsFlushedBelow, nextRow - 1);
@@ -313,15 +285,5 @@ suite("machine/scripts", (test) => {
       shas.map((sha) => rig.machine.inspect.hasScript(sha)),
       [false, true, true],
     );
-  });
-
-  test("in an older log, SCRIPT LOAD refuses what exceeds the bytes for loaded scripts", () => {
-    const rig = new Rig({ level: FEATURES.releaseReserve - 1 });
-    const quarter = LOADED_SCRIPT_BYTES_MAX / 4 - 1_000;
-    for (const number of [1, 2, 3, 4]) rig.apply(load(script(number, quarter)));
-
-    assert.ok(rig.machine.inspect.hasScript(script(4, quarter).sha));
-    assert.equal((rig.apply(load(script(5, quarter))) as { kind: string }).kind, "error");
-    assert.is(rig.apply(load(script(6))), script(6).sha);
   });
 });

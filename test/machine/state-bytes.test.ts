@@ -9,7 +9,6 @@ import {
 } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { OK } from "../../src/base/reply.ts";
-import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import {
   groupStateBytesMax,
@@ -39,8 +38,8 @@ const TWO_KEYS = 2 * (1 + 9 + ITEM_OVERHEAD_BYTES);
 const FULL = /^OOM command not allowed: the keys and values/;
 
 /** A machine that is full: `a` and `b` with values of nine bytes. */
-function fullRig(level = FEATURE_LEVEL): Rig {
-  const rig = new Rig({ stateBytesMax: TWO_KEYS, level });
+function fullRig(): Rig {
+  const rig = new Rig({ stateBytesMax: TWO_KEYS });
   assert.is(rig.apply(mset({ a: "123456789", b: "abcdefghi" })), OK);
   assert.is(rig.machine.inspect.stateBytes, TWO_KEYS);
   return rig;
@@ -101,7 +100,6 @@ suite("machine/state-bytes", (test) => {
 
   test("a full group lets only a short value grow, and only by a few bytes", () => {
     const rig = fullRig();
-    refuses(fullRig(FEATURES.releaseReserve - 1), set("a", "1234567890"));
     for (let bytes = 16; bytes <= 128; bytes += 16)
       assert.is(rig.apply(set("a", "x".repeat(bytes))), OK);
     refuses(rig, set("a", "x".repeat(129)));
@@ -124,9 +122,6 @@ suite("machine/state-bytes", (test) => {
       copy("a", "c"),
       rename("a", "aa"),
     );
-    const rig = fullRig(FEATURES.releaseReserve - 1);
-    rig.apply(set("a", "999999999"));
-    refuses(rig, increment("a", 1));
   });
 
   test("a full group accepts deletes, renewals, TTL changes and writes that use no more memory", () => {
@@ -179,16 +174,8 @@ suite("machine/state-bytes", (test) => {
     assert.is(rig.apply(mset({ a: "123456789", b: "abcdefghi" })), OK);
   });
 
-  test("below the rollback feature level, OOM fails single script commands, and an abort restores the usage", () => {
-    const rig = fullRig(FEATURES.limitRollback - 1);
-
-    const [added, removed, retried] = rig.evaluate([
-      set("c", ""),
-      many("delete", "a"),
-      set("c", ""),
-    ]) as [{ text: string }, number, unknown];
-    assert.match(added.text, FULL);
-    assert.equal([removed, retried], [1, OK]);
+  test("an aborted script restores the memory usage", () => {
+    const rig = fullRig();
 
     const before = rig.machine.inspect.stateBytes;
     const steps = [set("b", "x"), { kind: "flush", db: null } as const, set("d", "long value")];

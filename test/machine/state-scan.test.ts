@@ -1,8 +1,7 @@
 /** The steps of PAXOS.VERIFY over a table that has no order. */
 import * as assert from "uvu/assert";
-import { isError } from "../../src/base/reply.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
-import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
+import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { suite } from "../support/suite.ts";
 import { Rig } from "./machine-fixture.ts";
 
@@ -28,13 +27,6 @@ function scanOfLongRecords(changed: number | null): number[] {
 }
 
 suite("machine/state-scan", (test) => {
-  // Seeds final-99, final-1123 and final-3817 with --verify --short: only a restarted replica forgot the step.
-  test("a step is refused while the group's checkpoints do not store the fingerprint", () => {
-    const rig = new Rig({ level: FEATURES.replicaChecks - 1 });
-
-    assert.ok(isError(rig.apply({ kind: "state-scan", cursor: 0 })));
-  });
-
   test("a few records with long keys take several steps, and each record is in exactly one", () => {
     const hashes = scanOfLongRecords(null);
 

@@ -1,7 +1,6 @@
 /** Fencing tokens: when a new one is issued, when the old one is kept, and that none is reused. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { suite } from "../support/suite.ts";
 import {
@@ -12,7 +11,6 @@ import {
   evaluation,
   expire,
   get,
-  increment,
   localEntry,
   lock,
   many,
@@ -38,15 +36,13 @@ suite("machine/tokens", (test) => {
   });
 
   test("writing a different value changes the owner and issues a new token", () => {
-    // From the next feature level on, an increment makes a counter; see `locks/collections.test.ts`.
-    const rig = new Rig({ level: FEATURES.lockView - 1 });
+    const rig = new Rig();
     const changes: Operation[] = [
       set("k", "you"),
       set("k", "me", { when: "xx" }),
       mset({ k: "third" }),
       append("k", "x"),
       set("k", "1", { expireMode: "keep" }),
-      increment("k", 1),
     ];
     rig.apply(lock("k", "me", 1_000));
 

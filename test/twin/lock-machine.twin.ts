@@ -10,7 +10,6 @@
 import { LOCK_TOGETHER_MARGIN_MS, LOCK_TOGETHER_MAX } from "../../src/base/limits.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
 import type { Entry } from "../../src/machine/entry.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { Acquisition, LockMode } from "../../src/machine/locks/lock-operation.ts";
 import { isNxRequest } from "../../src/machine/locks/polling/nx-request.ts";
 import type { Operation } from "../../src/machine/operation.ts";
@@ -60,7 +59,6 @@ export class LockMachineTwin {
   #level = 0;
   /** True inside a script, where requests cannot wait. */
   #scripted = false;
-  #isReading = false;
   #appliedMs = 0;
 
   /** To be read by tests; nothing but the twin writes to it. */
@@ -126,10 +124,7 @@ export class LockMachineTwin {
   read(operation: Operation, clock: { readonly nowMs: number; readonly wallMs: number }): Expected {
     this.#store.nowMs = clock.nowMs;
     this.#store.wallMs = clock.wallMs;
-    this.#isReading = true;
-    const reply = this.#run(operation);
-    this.#isReading = false;
-    return reply;
+    return this.#run(operation);
   }
 
   /**
@@ -647,10 +642,6 @@ export class LockMachineTwin {
 
   // --- LOCK.ACQUIRE, LOCK.ACQUIREALL ---
 
-  #isPoll(claim: Acquisition): boolean {
-    return isNxRequest(claim) && this.#level >= FEATURES.nxPlaces;
-  }
-
   /** An attempt of a client that polls with SET NX. */
   #poll(claim: Acquisition, keys: readonly string[], all: boolean): Expected {
     const { db } = claim;
@@ -686,7 +677,7 @@ export class LockMachineTwin {
   }
 
   #acquire(operation: Of<"lock-acquire">): Expected {
-    if (this.#isPoll(operation)) return this.#poll(operation, [operation.key], false);
+    if (isNxRequest(operation)) return this.#poll(operation, [operation.key], false);
     const { db, key: name, owner, mode, ttlMs, bind, permits, limit } = operation;
     if (bind || (operation.waitMs > 0 && !operation.async)) this.#comeBack(operation);
     if (this.#scripted && (bind || operation.async)) return REFUSED;
@@ -769,7 +760,7 @@ export class LockMachineTwin {
   }
 
   #acquireAll(operation: Of<"lock-acquire-all">): Expected {
-    if (this.#isPoll(operation)) return this.#poll(operation, operation.keys, true);
+    if (isNxRequest(operation)) return this.#poll(operation, operation.keys, true);
     const { db, keys, mode, ttlMs, bind, owner, provisional, permits, limit } = operation;
     if (bind || provisional || operation.waitMs > 0) this.#comeBack(operation);
     if (this.#scripted && (bind || provisional)) return REFUSED;
@@ -1082,7 +1073,6 @@ export class LockMachineTwin {
   /** [L19] True if the hold is bound, and all of its sessions are disconnected. */
   #isEnding(holder: TwinHolder | null | undefined): boolean {
     if (holder?.bound !== true) return false;
-    if (!this.#isReading && this.#level < FEATURES.endingHolds) return false;
     const ids = [holder, ...holder.also].map(({ session }) => session);
     return !this.#store.state.sessions.some(({ id, endsMs }) => ids.includes(id) && endsMs === 0);
   }
@@ -1109,9 +1099,9 @@ export class LockMachineTwin {
       }
       this.#store.endTicket(id, "claimed");
     } else if (kind === "lock-ticket" && ticket.state === "claimed") {
-      const isRepeat =
-        this.#level >= FEATURES.endingHolds &&
-        (["node", "boot", "request"] as const).every((name) => told?.[name] === claimer?.[name]);
+      const isRepeat = (["node", "boot", "request"] as const).every(
+        (name) => told?.[name] === claimer?.[name],
+      );
       if (told !== undefined && !isRepeat) told.request = 0;
     } else if (kind === "lock-cancel" && ticket.state === "pending" && waiter !== undefined) {
       this.#dismiss(waiter, { kind: "anything" }, "cancelled");
@@ -1314,8 +1304,7 @@ export class LockMachineTwin {
     const hasOptions = lock !== undefined && hasAny(lock);
     const says = key !== undefined || queue.length > 0 || this.#isDelayedAt(db, name) || hasOptions;
     if (!says && !lock?.lastBreak) return null;
-    const ignoresIdle = this.#isReading || this.#level >= FEATURES.idlePlacesFree;
-    const first = queue.find((one) => !ignoresIdle || !isIdle(one));
+    const first = queue.find((one) => !isIdle(one));
     return {
       kind: "map",
       fields: {

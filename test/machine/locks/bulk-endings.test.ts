@@ -3,12 +3,10 @@
 import * as assert from "uvu/assert";
 import { EXPIRED_PER_ENTRY_MAX, LOCK_FLUSH_EVENTS_MAX } from "../../../src/base/limits.ts";
 import { Prng } from "../../../src/base/prng.ts";
-import { FEATURES } from "../../../src/machine/feature-level.ts";
 import { eventsOf } from "../../support/events.ts";
 import { suite } from "../../support/suite.ts";
 import { commandOf, CommandRig } from "./command-rig.ts";
 
-const BEFORE = FEATURES.bulkEndings - 1;
 const KEYS = ["a", "b", "c", "d"];
 
 /** The events of two hashes reach the limit. */
@@ -16,8 +14,8 @@ const FIELDS = LOCK_FLUSH_EVENTS_MAX / 2;
 
 const PAIRS = Array.from({ length: FIELDS }, (_, index) => `${index} 1`).join(" ");
 
-function filled(level: number = FEATURES.bulkEndings): CommandRig {
-  const rig = new CommandRig(0, { level });
+function filled(): CommandRig {
+  const rig = new CommandRig(0);
   for (const key of KEYS) rig.run(`hsetex ${key} px 1000 fields ${FIELDS} ${PAIRS}`);
   return rig;
 }
@@ -57,26 +55,19 @@ suite("machine/locks/bulk-endings", (test) => {
     }
   });
 
-  test("below the feature level, one entry ends and publishes everything", () => {
-    const rig = filled(BEFORE);
-    rig.run("pexpire c 10", "pexpire d 10");
-    rig.pass(11).run("del a b");
-
-    assert.equal(counts(rig, "expired"), [0, 0, FIELDS, FIELDS]);
-    assert.equal(counts(rig, "released"), [FIELDS, FIELDS, 0, 0]);
-  });
-
   test("DEL of a hash with overdue fields has the reply and the ends that expiring them first would have", () => {
     const random = new Prng("overdue fields");
     for (let round = 0; round < 30; round += 1) {
       const ttls = random.pick([[10], [10, 20], [10, 20, 21], [10, 0]]);
       const fields = Array.from({ length: 40 }, () => random.pick(ttls));
-      const [result, expected] = [FEATURES.bulkEndings, BEFORE].map((level) => {
-        const rig = new CommandRig(0, { level, limits: { expiredPerEntryMax: 0 } });
+      const [result, expected] = [false, true].map((expiresFirst) => {
+        const rig = new CommandRig(0, { limits: { expiredPerEntryMax: 0 } });
         for (const [name, ms] of fields.entries())
           rig.run(ms === 0 ? `hset h ${name} 1` : `hsetex h px ${ms} fields 1 ${name} 1`);
         rig.news();
-        const reply = rig.pass(21).run("del h h");
+        rig.pass(21);
+        if (expiresFirst) rig.run("hdel h absent");
+        const reply = rig.run("del h h");
         const changes = eventsOf(rig.machine, "key-changed").length;
         return {
           reply,

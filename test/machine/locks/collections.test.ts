@@ -8,18 +8,16 @@ import {
 } from "../../../src/base/limits.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { WRONG_TYPE } from "../../../src/machine/error-replies.ts";
-import { FEATURES } from "../../../src/machine/feature-level.ts";
 import { clientScripts } from "../../script/client-scripts.ts";
 import { newEngine } from "../../script/script-fixture.ts";
 import { eventsOf, messagesOf } from "../../support/events.ts";
 import { suite } from "../../support/suite.ts";
-import { Disk, localEntry } from "../machine-fixture.ts";
-import { commandOf, CommandRig } from "./command-rig.ts";
+import { Disk } from "../machine-fixture.ts";
+import { CommandRig } from "./command-rig.ts";
 import { textOf, WAIT } from "./lock-rig.ts";
 
 const UUID = "0b7e2f0c-1d2e-4f3a-8b4c-5d6e7f8a9b0c";
 const [ONE, TWO] = [`${UUID}:1`, `${UUID}:2`];
-const BEFORE = FEATURES.lockView - 1;
 
 /** A reentrant lock with the calls by which Redisson's script is recognised. */
 const TAKE_HASH = `local free = redis.call('exists', KEYS[1]) == 0
@@ -30,8 +28,8 @@ function scriptOf(client: string): string {
   return clientScripts.find((script) => script.client === client)?.body ?? "";
 }
 
-async function withLua(level?: number): Promise<CommandRig> {
-  return new CommandRig(0, { scripts: await newEngine(), ...(level !== undefined && { level }) });
+async function withLua(): Promise<CommandRig> {
+  return new CommandRig(0, { scripts: await newEngine() });
 }
 
 function take(rig: CommandRig, key: string, owner: string): void {
@@ -180,15 +178,10 @@ suite("machine/locks/collections", (test) => {
     });
   }
 
-  test("replacing a string lock with a collection counts as a break, or as a release below the feature level", () => {
-    for (const [level, ending] of [
-      [FEATURES.lockView, "broken"],
-      [BEFORE, "released"],
-    ] as const) {
-      const rig = new CommandRig(0, { level });
-      rig.run("set k a", "sadd s m", "rename s k");
-      assert.equal(rig.news(), ["acquired a", `${ending} a`]);
-    }
+  test("replacing a string lock with a collection counts as a break", () => {
+    const rig = new CommandRig(0);
+    rig.run("set k a", "sadd s m", "rename s k");
+    assert.equal(rig.news(), ["acquired a", "broken a"]);
   });
 
   test("a break wakes Redisson's waiters on the channel of the lock's kind", () => {
@@ -211,15 +204,12 @@ suite("machine/locks/collections", (test) => {
     ]);
   });
 
-  test("a break wakes Redisson's waiters if the holder's thread ID is negative, from the level that knows such IDs", () => {
-    const messages = [FEATURES.negativeThreadIds - 1, FEATURES.negativeThreadIds].map((level) => {
-      const rig = new CommandRig(0, { level });
-      take(rig, "k", `${UUID}:-8123456789012345678`);
-      rig.run("lock.break k");
-      return messagesOf(rig.machine).filter(({ sharded }) => !sharded).length;
-    });
+  test("a break wakes Redisson's waiters if the holder's thread ID is negative", () => {
+    const rig = new CommandRig(0);
+    take(rig, "k", `${UUID}:-8123456789012345678`);
+    rig.run("lock.break k");
 
-    assert.equal(messages, [0, 1]);
+    assert.is(messagesOf(rig.machine).filter(({ sharded }) => !sharded).length, 1);
   });
 
   test("counters, helper keys and ordinary collections have no events and are not listed", async () => {
@@ -357,51 +347,4 @@ suite("machine/locks/collections", (test) => {
       assert.equal(rejections(rig), [], client);
     }
   });
-
-  test("below the feature level, a hash is not a lock, a counter is one, and scripts report no rejection", async () => {
-    const rig = await withLua(BEFORE);
-    for (const owner of ["a", "b"]) rig.lua(TAKE_HASH, ["k"], 500, owner);
-    assert.equal(rejections(rig), []);
-    rig.run("incr n", "incr n");
-
-    assert.equal(rig.run("lock.token k", "lock.break k"), [WRONG_TYPE, WRONG_TYPE]);
-    assert.equal(rig.news(), ["acquired 1", "broken 1", "acquired 2"]);
-  });
-
-  test("locks that were taken before the feature level rose get their tokens when it rises", () => {
-    const rig = new CommandRig(0, { level: BEFORE });
-    take(rig, "k", "a");
-    const { machine, nowMs, wallMs } = rig;
-    machine.checkpoints.take();
-
-    machine.apply(localEntry({ nowMs, wallMs, operations: [] }), machine.appliedIndex + 1);
-
-    assert.equal(
-      eventsOf(machine, "acquired").map(({ token }) => BigInt(token)),
-      [rig.tokenOf("k", "a")],
-    );
-    assert.equal(
-      machine.checkpoints.take().changed.map(({ kind }) => kind),
-      ["collection-lock"],
-    );
-  });
-
-  for (const [from, to] of [
-    [FEATURES.lockView, BEFORE],
-    [BEFORE, FEATURES.lockView],
-  ] as const) {
-    test(`a lock that moves from level ${from} to level ${to} has a holder there, and its release is reported`, () => {
-      const [source, target] = [
-        new CommandRig(0, { level: from }),
-        new CommandRig(1, { level: to }),
-      ];
-      take(source, "k", "a");
-
-      source.move(target);
-      assert.equal(target.holders("k", "owner"), ["a"]);
-      target.apply(commandOf("hdel k a"));
-
-      assert.is(target.news().at(-1), "released a");
-    });
-  }
 });

@@ -3,7 +3,6 @@ import * as assert from "uvu/assert";
 import { DATABASES, FIELD_LEASE_RESERVE_BYTES } from "../../../src/base/limits.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import { isError } from "../../../src/base/reply.ts";
-import { FEATURES } from "../../../src/machine/feature-level.ts";
 import { movedGroupBytesMax } from "../../../src/machine/state-bytes.ts";
 import { fakeSession } from "../../commands/fakes.ts";
 import { Cluster } from "../../commands/tenant-fixture.ts";
@@ -90,11 +89,8 @@ suite("machine/locks/field-leases", (test) => {
     assert.equal([rig.run("lock.token h"), rig.run("lock.break h")], [null, 0]);
   });
 
-  test("a slot move keeps tokens and remaining TTLs, whatever the clocks and levels of the groups", () => {
-    const [from, to] = [
-      new CommandRig(0, BACKLOG),
-      new CommandRig(1, { level: FEATURES.fieldExpiry - 1 }),
-    ];
+  test("a slot move keeps tokens and remaining TTLs, whatever the clocks of the groups", () => {
+    const [from, to] = [new CommandRig(0, BACKLOG), new CommandRig(1)];
     from.run(
       "hsetex h px 1000 fields 1 f 1",
       "hsetex h px 1 fields 3 x 1 y 1 z 1",
@@ -173,20 +169,6 @@ suite("machine/locks/field-leases", (test) => {
     assert.equal(node.run("HPTTL h FIELDS 2 f g", session), [1000, -2]);
   });
 
-  test("in an older log, a throttled tenant can renew and release a field", () => {
-    const node = new Cluster({ level: FEATURES.restrictedScripts - 1 });
-    const session = node.tenant("t", "RATE 1000");
-    node.run("HSETEX h EX 1 FIELDS 1 f 1", session);
-    for (let run = 0; run < 100 && !isError(node.run("HSET other f 1", session)); run += 1) {
-      node.run(["EVAL", "for i = 1, 100000 do end", "0"], session);
-    }
-
-    assert.match(node.text("HSET other f 1", session), /^QUOTA/);
-    assert.equal(node.run("HEXPIRE h 2 FIELDS 1 f", session), [1]);
-    assert.is(node.run("HSETEX h FXX EX 3 FIELDS 1 f 1", session), 1);
-    assert.is(node.run("HDEL h f", session), 1);
-  });
-
   test("the reserve does not grow with the usage after slots have moved", () => {
     const bytesMax = 100_000_000;
     let bytes = bytesMax;
@@ -199,15 +181,6 @@ suite("machine/locks/field-leases", (test) => {
   test("a Redlock port rejects field TTLs", () => {
     const reply = new CommandRig(0).apply(commandOf("hsetex h px 100 fields 1 f 1", DATABASES));
     assert.match(textOf(reply), "Redlock port");
-  });
-
-  test("the commands are unknown to the entries and scripts of lower feature levels", () => {
-    const node = new Cluster({ level: FEATURES.fieldExpiry - 1 });
-    assert.match(node.text("HSETEX h EX 1 FIELDS 1 f 1"), "unknown command");
-    assert.match(
-      node.text(["EVAL", "return redis.call('httl', 'h', 'fields', 1, 'f')", "0"]),
-      /unknown/i,
-    );
   });
 
   test("rollbacks and restarts change no TTL, token or memory count, and every hold ends once", () => {

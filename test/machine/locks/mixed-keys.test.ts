@@ -11,7 +11,7 @@ import { Prng } from "../../../src/base/prng.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { machineCommands } from "../../../src/commands/machine-commands.ts";
 import { HOLD_END_KINDS } from "../../../src/machine/events.ts";
-import { FEATURE_LEVEL, FEATURES } from "../../../src/machine/feature-level.ts";
+import { FEATURE_LEVEL, LEAST_FEATURE_LEVEL } from "../../../src/machine/feature-level.ts";
 import { nxSessionId } from "../../../src/machine/locks/polling/nx-request.ts";
 import type { Machine } from "../../../src/machine/machine.ts";
 import { moveOperation, TAKEN } from "../../../src/machine/moves/move-steps.ts";
@@ -63,10 +63,10 @@ function drawCommand(random: Prng, db: number): Operation {
   return commandOf(line, db);
 }
 
-function drawOperation(random: Prng, level: number): Operation {
+function drawOperation(random: Prng): Operation {
   const db = random.chance(1, 2) ? 0 : random.pick(PORTS);
   if (random.chance(1, 10)) {
-    const isNx = db === 0 && level >= FEATURES.nxWait && random.chance(1, 2);
+    const isNx = db === 0 && random.chance(1, 2);
     const id = `${random.below(1_000_000)}`;
     const terms = { db, session: isNx ? nxSessionId(id) : id, ttlMs: 100, waitMs: 200 };
     return random.chance(1, 4)
@@ -83,7 +83,7 @@ function drawOperation(random: Prng, level: number): Operation {
 class Replicas {
   readonly id: number;
   readonly replayed: Machine;
-  level = FEATURES.lockView - 1;
+  level = LEAST_FEATURE_LEVEL;
   nowMs: number;
   #restored: Machine;
   readonly #disk = new Disk();
@@ -97,12 +97,11 @@ class Replicas {
     this.#restored = newMachine(this.#options);
   }
 
-  apply(operation: Operation, client = "", quorum = 0): Reply {
+  apply(operation: Operation, client = ""): Reply {
     const { level, nowMs, replayed } = this;
     const entry = {
       ...localEntry({ level, nowMs, wallMs: 1_700_000_000_000 + nowMs, operations: [operation] }),
       clients: [client],
-      ...(quorum !== 0 && level >= FEATURES.redlockLocks ? { redlockQuorum: quorum } : {}),
     };
     const [first, second] = [replayed, this.#restored].map((machine) => {
       machine.buildEventsFor(ALL_EVENTS);
@@ -138,14 +137,13 @@ function check(seed: number): void {
     return reply;
   };
   for (let step = 0; step < 400; step += 1) {
-    const operation = drawOperation(random, group.level);
+    const operation = drawOperation(random);
     try {
       for (const each of [group, other]) {
         each.nowMs += random.below(20);
         if (random.chance(1, 40)) each.level = FEATURE_LEVEL;
       }
-      const quorum = random.chance(1, 30) ? random.between(1, 3) : 2;
-      apply(group, operation, random.pick(CLIENTS), quorum);
+      apply(group, operation, random.pick(CLIENTS));
       if (random.chance(1, 8)) group.restart();
       if (!random.chance(1, 25)) continue;
       const leave = { step: "leave", slots: SLOT.text, to: other.id, move: 0, groups: 2 } as const;

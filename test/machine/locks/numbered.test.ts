@@ -8,7 +8,7 @@ import {
 } from "../../../src/base/limits.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { machineCommands } from "../../../src/commands/machine-commands.ts";
-import { FEATURE_LEVEL, FEATURES } from "../../../src/machine/feature-level.ts";
+import { FEATURE_LEVEL } from "../../../src/machine/feature-level.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import { suite } from "../../support/suite.ts";
 import { Disk, set } from "../machine-fixture.ts";
@@ -278,16 +278,15 @@ suite("machine/locks/numbered", (test) => {
     assert.equal([rig.who("k"), rig.info("k", "revoke")], ["b < ", null]);
   });
 
-  test("a script gets a syntax error for SEQ, and for TOKEN below its feature level", () => {
+  test("a script gets a syntax error for SEQ", () => {
     const lines = [
-      ["lock.acquire k a 1 seq x 1", FEATURE_LEVEL],
-      ["lock.acquireall 1 k a 1 seq x 1", FEATURE_LEVEL],
-      ["lock.renew k a 1 seq x 1", FEATURE_LEVEL],
-      ["lock.release k a withdraw seq x 1", FEATURE_LEVEL],
-      ["lock.break k token 1", FEATURES.numberedRequests - 1],
+      "lock.acquire k a 1 seq x 1",
+      "lock.acquireall 1 k a 1 seq x 1",
+      "lock.renew k a 1 seq x 1",
+      "lock.release k a withdraw seq x 1",
     ] as const;
-    for (const [line, level] of lines) {
-      const parsed = machineCommands.parse(line.split(" "), 0, level, undefined);
+    for (const line of lines) {
+      const parsed = machineCommands.parse(line.split(" "), 0, FEATURE_LEVEL, undefined);
       assert.is(parsed.kind === "reply" && textOf(parsed.reply), "ERR syntax error", line);
     }
   });

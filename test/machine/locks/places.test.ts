@@ -2,7 +2,6 @@
 import * as assert from "uvu/assert";
 import { NX_PLACE_KEPT_MS, NX_TURN_MS_MAX, VALUE_BYTES_MAX } from "../../../src/base/limits.ts";
 import { isError, OK } from "../../../src/base/reply.ts";
-import { FEATURE_LEVEL, FEATURES } from "../../../src/machine/feature-level.ts";
 import { isQueued } from "../../../src/machine/results.ts";
 import { suite } from "../../support/suite.ts";
 import { askingAll, field, permits, SHARED, WAIT, withOptions } from "./lock-rig.ts";
@@ -10,8 +9,8 @@ import { runFleet } from "./polling-fleet.ts";
 import { attempt, PollingRig } from "./polling-rig.ts";
 
 /** Returns a rig in which the key is held, and a client with each value has tried twice to take it. */
-function contended(values: readonly string[], retryMs = 100, level = FEATURE_LEVEL): PollingRig {
-  const rig = new PollingRig(0, { level });
+function contended(values: readonly string[], retryMs = 100): PollingRig {
+  const rig = new PollingRig(0);
   rig.poll("holder");
   for (const value of values) rig.poll(value);
   rig.wait(retryMs);
@@ -60,16 +59,15 @@ suite("machine/locks/places", (test) => {
     assert.is(rig.who("k"), "other < native");
   });
 
-  test("a free lock whose queued clients have all stopped polling is shown as free, except in an entry of an older level", () => {
+  test("a free lock whose queued clients have all stopped polling is shown as free", () => {
     const info = { kind: "lock-info", db: 0, key: "k" } as const;
-    const rig = contended(["a"], 100, FEATURES.idlePlacesFree - 1);
+    const rig = contended(["a"]);
     rig.run("del k");
     assert.is(field(rig.read(info), "mode"), "exclusive");
     rig.wait(NX_TURN_MS_MAX + 1);
     assert.is(rig.places(), "a:idle");
     assert.is(field(rig.read(info), "mode"), "free");
-    assert.is(field(rig.apply(info), "mode"), "exclusive");
-    Object.assign(rig, { level: FEATURES.idlePlacesFree });
+
     assert.is(field(rig.apply(info), "mode"), "free");
   });
 

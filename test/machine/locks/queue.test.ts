@@ -225,15 +225,6 @@ suite("machine/locks/queue", (test) => {
     assert.equal(rig.answers(), ["s1: null", "s2: null"]);
   });
 
-  test("at feature level 0, an owner's newer request replaces its older one", () => {
-    const rig = new LockRig({ level: 0 });
-    rig.acquire("k", "a");
-    rig.acquire("k", "b", WAIT);
-    rig.acquire("k", "b", { ...WAIT, session: "anew" });
-
-    assert.equal([rig.who("k"), rig.answers()], ["a < b", ["of b: null"]]);
-  });
-
   test("an owner may wait to read and to write at once", () => {
     const rig = new LockRig();
     rig.acquire("k", "a");

@@ -1,7 +1,6 @@
 /** Sessions: bound locks, session end, the grace period and node failures. */
 import * as assert from "uvu/assert";
 import type { Reply } from "../../../src/base/reply.ts";
-import { FEATURES } from "../../../src/machine/feature-level.ts";
 import { suite } from "../../support/suite.ts";
 import { expire, set } from "../machine-fixture.ts";
 import {
@@ -164,37 +163,18 @@ suite("machine/locks/sessions", (test) => {
     }
   });
 
-  test("at feature level 0, a lock is bound only to the latest connection", () => {
-    const rig = new LockRig({ level: 0 });
-    rig.acquire("asked", "a", { ...BOUND, session: "s" });
-    rig.acquire("asked", "a", { ...BOUND, session: "late" });
-    rig.acquire("resumed", "a", { ...BOUND, session: "s" });
-    rig.apply({ kind: "lock-session-attach", session: "s", node: 2, boot: 1 });
+  test("resuming a waiter whose owner has become a reader grants its request", () => {
+    const rig = new LockRig();
+    rig.acquire("k", "x");
+    rig.acquire("k", "a", { ...WAIT, ...SHARED });
+    rig.apply(askingAll(["k"], "a", { ...WAIT, ...SHARED, session: "s" }), ending("s", 100));
+    rig.release("k", "x");
+    assert.equal(rig.answers(), ["of a: granted"]);
 
-    rig.apply(ending("late", 0));
-    assert.equal([rig.who("asked"), rig.who("resumed")], [" < ", "a < "]);
-    assert.is(rig.apply(ending("s", 0, 1)), 0);
-    assert.is(rig.apply(ending("s", 0, 2)), 1);
-    assert.equal([rig.who("resumed"), rig.machine.inspect.sessionCount], [" < ", 0]);
+    rig.apply({ kind: "lock-session-attach", session: "s", node: 1, boot: 1 });
+
+    assert.equal([rig.who("k"), rig.answers()], ["a < ", ["s: granted"]]);
   });
-
-  for (const [level, who, answers] of [
-    [FEATURES.sharedWhileAway, "a < ", ["s: granted"]],
-    [FEATURES.sharedWhileAway - 1, "a < a", []],
-  ] as const) {
-    test(`level ${level}: resuming a waiter whose owner has become a reader gives the state '${who}'`, () => {
-      const rig = new LockRig({ level });
-      rig.acquire("k", "x");
-      rig.acquire("k", "a", { ...WAIT, ...SHARED });
-      rig.apply(askingAll(["k"], "a", { ...WAIT, ...SHARED, session: "s" }), ending("s", 100));
-      rig.release("k", "x");
-      assert.equal(rig.answers(), ["of a: granted"]);
-
-      rig.apply({ kind: "lock-session-attach", session: "s", node: 1, boot: 1 });
-
-      assert.equal([rig.who("k"), rig.answers()], [who, answers]);
-    });
-  }
 
   test("a lock bound to several disconnected sessions lasts for the longest grace period", () => {
     const rig = new LockRig();

@@ -250,15 +250,6 @@ suite("machine/locks/upgrades", (test) => {
     assert.is(rig.info("k", "mode"), "shared");
   });
 
-  test("at feature level 0, a shared request from any connection downgrades the lock", () => {
-    const rig = new LockRig({ level: 0 });
-    upgraded(rig);
-
-    rig.acquire("k", "a", { ...SHARED, session: "given up" });
-
-    assert.is(rig.info("k", "mode"), "shared");
-  });
-
   test("an aborted script leaves both holds of an upgrade unchanged", () => {
     const rig = new LockRig();
     upgraded(rig);

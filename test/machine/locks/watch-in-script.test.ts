@@ -2,7 +2,6 @@
 import * as assert from "uvu/assert";
 import type { Reply } from "../../../src/base/reply.ts";
 import { machineCommands } from "../../../src/commands/machine-commands.ts";
-import { FEATURES } from "../../../src/machine/feature-level.ts";
 import type { Machine, PlacedRead } from "../../../src/machine/machine.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import { suite } from "../../support/suite.ts";
@@ -24,21 +23,17 @@ function start(): Machine {
       run: ({ args }, host) => ({ kind: "done", reply: host.call(["LOCK.WATCH", "k", ...args]) }),
     },
   });
-  machine.apply(localEntry({ ...TIME, operations: [], level: 1 }), 1);
+  machine.apply(localEntry({ ...TIME, operations: [] }), 1);
   return machine;
 }
 
-function apply(
-  operations: Operation[],
-  level: number = FEATURES.scriptWatchVersion,
-): readonly Reply[] {
-  return start().apply(localEntry({ ...TIME, operations, level }), 2);
+function apply(operations: Operation[]): readonly Reply[] {
+  return start().apply(localEntry({ ...TIME, operations }), 2);
 }
 
 suite("machine/locks/watch-in-script", (test) => {
-  test("a script gets the version before its entry, except in older logs", () => {
+  test("a script gets the version before its entry", () => {
     assert.equal(apply([watch(0), GRANT])[0], [1, null]);
-    assert.equal(apply([watch(0), GRANT], FEATURES.scriptWatchVersion - 1)[0], [2, null]);
   });
 
   test("a script sees an earlier change of its own entry", () => {

@@ -10,7 +10,6 @@ import {
 } from "../../../src/base/limits.ts";
 import { errorReply, OK } from "../../../src/base/reply.ts";
 import { MOVED } from "../../../src/machine/error-replies.ts";
-import { FEATURES } from "../../../src/machine/feature-level.ts";
 import { elementOperation, putBackOperation } from "../../../src/machine/locks/pops/elements.ts";
 import { lookUpOperation, requestStates } from "../../../src/machine/locks/find-request.ts";
 import { ticketId } from "../../../src/machine/locks/tickets/ticket-id.ts";
@@ -18,13 +17,12 @@ import { guarded } from "../../../src/machine/moves/guard.ts";
 import { moveOperation, REFUSED, TAKEN } from "../../../src/machine/moves/move-steps.ts";
 import { isMoved } from "../../../src/machine/results.ts";
 import { decodeStateRow, encodeStateRow } from "../../../src/wire/state-codec.ts";
-import { golden } from "../../support/golden.ts";
+import { released } from "../../support/golden.ts";
 import { suite } from "../../support/suite.ts";
 import { asking, askingAll, ending, field, SHARED, textOf, WAIT } from "../locks/lock-rig.ts";
 import { Disk, evaluation, get, lock, pttl, Rig, set } from "../machine-fixture.ts";
 import { Group } from "./move-rig.ts";
 import { present } from "../../../src/base/assert.ts";
-import { machineCommands } from "../../../src/commands/machine-commands.ts";
 import type { ScriptEngine } from "../../../src/machine/script/port.ts";
 import { versionOf } from "../../../src/router/lock-version.ts";
 
@@ -127,12 +125,6 @@ suite("machine/moves", (test) => {
 
     assert.is(from.leave(to), null);
     assert.is(from.pass(MOVES_PAUSE_MS).leave(to)?.number, 1);
-  });
-
-  test("below its feature level a step of a slot move is an unknown command", () => {
-    const old = new Rig({ commands: machineCommands, level: FEATURES.moves - 1 });
-
-    assert.match(textOf(old.apply(moveOperation({ step: "pause" }))), "ERR unknown command");
   });
 
   test("a script cannot forge the internal reply for a moved slot", () => {
@@ -339,33 +331,6 @@ suite("machine/moves", (test) => {
     assert.is(to.apply({ kind: "delete", db, keys: ["b"] }, set("a", "v", { db })), OK);
   });
 
-  test("a tenant cannot exceed a fixed share with multi-key commands that move its keys to another group", () => {
-    const level = FEATURES.pooledQuotas - 1;
-    const [from, to] = [new Group(0, { level }), new Group(1, { level })];
-    const db = FIRST_TENANT_DATABASE;
-    const slots = (key: string) => KeySlots.of([keySlot(db, key)]);
-    from.apply(command(`tenant set t adopt database ${db} id 1 groups 1 locks 2`, []));
-    from.move(to, slots("a"));
-    const tie = (key: string) => {
-      from.apply(set(key, "v", { db }));
-      from.apply(
-        moveOperation({
-          step: "leave",
-          slots: slots(key).text,
-          to: 1,
-          move: 0,
-          groups: 2,
-          tiedFor: db,
-        }),
-      );
-      const verdict = to.enter(from);
-      from.end(verdict === TAKEN ? "forget" : "return");
-      return verdict;
-    };
-
-    assert.equal([tie("b"), tie("c")], [TAKEN, REFUSED]);
-  });
-
   test("an element that is put back after a move keeps its key's remaining TTL", () => {
     const [from, to] = pair();
     const taking = { db: 0, before: ["lmpop"], after: ["left"] };
@@ -395,49 +360,33 @@ suite("machine/moves", (test) => {
     assert.equal([tie(4, "c"), tie(5, "c")], [null, [1]]);
   });
 
-  test("fragmented ownership is stored compactly from its feature level on, and is restored at either level", () => {
+  test("fragmented ownership is stored compactly , and is restored", () => {
     const scattered = KeySlots.of(Array.from({ length: 540 }, (_, at) => 7 * at));
     const everywhere = new KeySlots(scattered.text.replace("0:", "0-200:"));
-    const sizes = [FEATURES.compactSlots - 1, FEATURES.compactSlots].map((level) => {
-      const [from, to] = [new Group(0, { level }), new Group(1, { level })];
-      from.move(to, everywhere);
-      const disk = new Disk();
-      disk.write(to.machine);
-      const restored = disk.restore(to.options);
 
-      assert.is(restored.inspect.ownership.slots.text, everywhere.text);
-      assert.is(restored.digest(), to.machine.digest());
-      return to.machine.inspect.document("ownership").length;
-    });
+    const [from, to] = [new Group(0), new Group(1)];
+    from.move(to, everywhere);
+    const disk = new Disk();
+    disk.write(to.machine);
+    const restored = disk.restore(to.options);
 
-    assert.equal(
-      sizes.map((size) => size < 5_000),
-      [false, true],
-    );
+    assert.is(restored.inspect.ownership.slots.text, everywhere.text);
+    assert.is(restored.digest(), to.machine.digest());
+    assert.ok(to.machine.inspect.document("ownership").length < 5_000);
   });
 
   test("the golden bytes of a slot transfer and of its stored rows remain readable", () => {
-    const level = FEATURES.compactSlots - 1;
-    const [from, to] = [new Group(0, { level }), new Group(1, { level })];
-    from.apply(lock("plain", "me", 500), command("hset hash field value", ["hash"]));
-    from.acquire("a", "reader", { ...SHARED, bind: true, request: 1 });
-    from.acquire("a", "writer", { ...WAIT, async: true, request: 2 });
+    const [from, to] = [new Group(0), new Group(1)];
     from.leave(to);
-    const packet = golden("moves-v1/packet", () =>
-      Buffer.from(from.machine.inspect.document("packet"), "latin1"),
-    );
+    const packet = released("moves-v1/packet");
 
     assert.is(to.enter(from, Buffer.from(packet).toString("latin1")), TAKEN);
 
     assert.equal([to.who("a"), to.read(pttl("plain"))], ["reader < writer", 501]);
-    const disk = new Disk();
-    disk.write(to.machine);
     for (const kind of ["document", "moved-waiter"]) {
-      const row = present(
-        disk.sorted().find((one) => one.kind === kind),
-        "there is one",
-      );
-      assert.equal(decodeStateRow(golden(`moves-v1/row-${kind}`, () => encodeStateRow(row))), row);
+      const bytes = released(`moves-v1/row-${kind}`);
+      const row = present(decodeStateRow(bytes), "it is intact");
+      assert.equal([row.kind, encodeStateRow(row)], [kind, bytes]);
     }
   });
 });
