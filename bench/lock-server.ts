@@ -57,7 +57,7 @@ export function paxlockSystem(
         ...nodeArguments,
         join(root, "dist", "cli", "main.js"),
         ...["serve", "--port", String(port), "--dir", directory, "--log-level", "warn"],
-        ...options,
+        ...["--bootstrap", "yes", ...options],
       ],
       env: Object.fromEntries(inherited),
     }),

@@ -31,7 +31,8 @@ RUN ["node", "-e", "const fs = require('fs'); for (const file of fs.readdirSync(
 
 FROM ${BASE}
 # A numeric user id lets an orchestrator verify that the container does not run as root.
-RUN mkdir -p /var/lib/paxlock && chown 10001:10001 /var/lib/paxlock && chmod 700 /var/lib/paxlock
+# A new volume takes the owner of its mount point. compose.yaml uses the second directory.
+RUN mkdir -p /var/lib/paxlock /var/lib/paxlock-bootstrapped && chown 10001:10001 /var/lib/paxlock* && chmod 700 /var/lib/paxlock*
 COPY --from=app /opt/paxlock /opt/paxlock
 RUN mkdir -p /usr/local/bin && ln -s /opt/paxlock/dist/cli/main.js /usr/local/bin/paxlock
 USER 10001:10001

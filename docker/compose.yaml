@@ -6,13 +6,22 @@
 #   PAXLOCK_PASSWORD_FILE=$PWD/password docker compose -f docker/compose.yaml up --build
 # To record the lock history in PostgreSQL:
 #   PAXLOCK_HISTORY=postgres://paxlock@postgres/paxlock docker compose -f docker/compose.yaml --profile history up --build
-# In production, run each node on its own machine and set a password. After the first start, also put
-# PAXLOCK_BOOTSTRAP=no in docker/.env and run `up` again, so that lost volumes can never produce a second cluster.
+# In production, run each node on its own machine and set a password.
 x-node: &node
   image: ${PAXLOCK_IMAGE:-paxlock}
   # Only node1 builds or pulls the image: three concurrent builds of one tag can fail.
   pull_policy: never
   restart: unless-stopped
+  # Each node may bootstrap once. The record is on another volume, so lost data never produces a second cluster.
+  entrypoint: ["sh", "-ec"]
+  command:
+    - |
+      record=/var/lib/paxlock-bootstrapped/$$PAXLOCK_NODE_ID
+      if [ ! -e $$record ]; then
+        : >/var/lib/paxlock/bootstrap.signal
+        : >$$record
+      fi
+      exec node /opt/paxlock/dist/cli/main.js serve
   # A node transfers leadership before it stops.
   stop_grace_period: 30s
   # The file has the same path in the container as on the host, so one variable is enough.
@@ -21,7 +30,7 @@ x-node: &node
 x-environment: &environment
   PAXLOCK_PEERS: 1=node1:16379,2=node2:16379,3=node3:16379
   PAXLOCK_PEER_BIND: "*:16379"
-  PAXLOCK_BOOTSTRAP: ${PAXLOCK_BOOTSTRAP:-yes}
+  PAXLOCK_BOOTSTRAP: ${PAXLOCK_BOOTSTRAP:-no}
   PAXLOCK_HTTP_PORT: 8080
   PAXLOCK_SENTINEL_PORT: 26379
   # Sentinel clients receive the published addresses. For clients in containers, remove all PAXLOCK_ANNOUNCE lines.
@@ -48,7 +57,7 @@ services:
       PAXLOCK_ANNOUNCE_PORT: 6379
       PAXLOCK_ANNOUNCE_SENTINEL_PORT: 26379
     ports: ["127.0.0.1:6379:6379", "127.0.0.1:26379:26379", "127.0.0.1:8080:8080"]
-    volumes: ["node1:/var/lib/paxlock"]
+    volumes: ["node1:/var/lib/paxlock", "bootstrapped:/var/lib/paxlock-bootstrapped"]
   node2:
     <<: *node
     environment:
@@ -57,7 +66,7 @@ services:
       PAXLOCK_ANNOUNCE_PORT: 6380
       PAXLOCK_ANNOUNCE_SENTINEL_PORT: 26380
     ports: ["127.0.0.1:6380:6379", "127.0.0.1:26380:26379", "127.0.0.1:8081:8080"]
-    volumes: ["node2:/var/lib/paxlock"]
+    volumes: ["node2:/var/lib/paxlock", "bootstrapped:/var/lib/paxlock-bootstrapped"]
   node3:
     <<: *node
     environment:
@@ -66,7 +75,7 @@ services:
       PAXLOCK_ANNOUNCE_PORT: 6381
       PAXLOCK_ANNOUNCE_SENTINEL_PORT: 26381
     ports: ["127.0.0.1:6381:6379", "127.0.0.1:26381:26379", "127.0.0.1:8082:8080"]
-    volumes: ["node3:/var/lib/paxlock"]
+    volumes: ["node3:/var/lib/paxlock", "bootstrapped:/var/lib/paxlock-bootstrapped"]
   # Applications log in themselves. In production, run an agent beside each application.
   agent:
     image: ${PAXLOCK_IMAGE:-paxlock}
@@ -109,6 +118,7 @@ services:
     volumes: ["postgres:/var/lib/postgresql/data"]
 
 volumes:
+  bootstrapped:
   postgres:
   node1:
   node2:

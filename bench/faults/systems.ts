@@ -78,7 +78,12 @@ export function peerOptions({ host, peerPort }: Member, all: readonly Member[]):
 export function paxlockServer(member: Member, all: readonly Member[], root?: URL): SpawnOptions {
   const { id, directory, clientPort } = member;
   const args = ["serve", "--node-id", `${id}`, "--dir", directory, "--port", `${clientPort}`];
-  return paxlockCommand([...args, ...peerOptions(member, all)], {}, undefined, root);
+  return paxlockCommand(
+    [...args, "--bootstrap", "yes", ...peerOptions(member, all)],
+    {},
+    undefined,
+    root,
+  );
 }
 
 export async function paxlockState(member: Member, send = call): Promise<MemberState | null> {

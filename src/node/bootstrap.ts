@@ -144,6 +144,6 @@ function forbidden(configuration: Configuration): StartError {
   const lost = peers.length === 0 ? "" : ` If the data is lost, ${replacement(configuration)}.`;
   return new StartError(
     "bootstrap-forbidden",
-    `the data directory ${directory} holds no data, and --bootstrap no forbids starting a new cluster. Check --dir and that the volume is mounted.${lost} For the first start of a new cluster, use --bootstrap yes, or install.sh --bootstrap`,
+    `the data directory ${directory} holds no data. If this node has run before, check --dir and that the volume is mounted.${lost} If this is the first start of a new cluster, add --bootstrap yes, this once`,
   );
 }

@@ -28,7 +28,10 @@ async function start({
   largeTokens,
 }: StartMessage): Promise<Started> {
   const loaded = loadConfiguration({
-    argv: ["--port=0", "--dir=.", `--requirepass=${password}`, `--nx-wait=${nxWaitMs}`],
+    argv: [
+      ...["--bootstrap=yes", "--port=0", "--dir=."],
+      ...[`--requirepass=${password}`, `--nx-wait=${nxWaitMs}`],
+    ],
     env: {},
     workingDirectory: directory,
     readFile: readFileSync,

@@ -27,9 +27,9 @@ suite("cli/local-folder", (test) => {
   test("a new directory records its node count and first port", async () => {
     await withTemporaryDirectory((scratch) => {
       const directory = join(scratch, "deep", "data");
-      openLocalFolder(directory, { nodes: 3, port: 7_000 });
+      openLocalFolder(directory, { nodes: 3, port: 7_000 }, false);
 
-      openLocalFolder(directory, { nodes: 3, port: 7_000 });
+      openLocalFolder(directory, { nodes: 3, port: 7_000 }, false);
       assert.equal(readLocalCluster(directory), { nodes: 3, port: 7_000 });
       for (const other of [
         { nodes: 5, port: 7_000 },
@@ -37,7 +37,7 @@ suite("cli/local-folder", (test) => {
       ]) {
         assert.match(
           refusal(() => {
-            openLocalFolder(directory, other);
+            openLocalFolder(directory, other, false);
           }),
           "holds a cluster of 3 nodes starting at port 7000; start it with --nodes 3 --port 7000, or",
         );
@@ -58,7 +58,7 @@ suite("cli/local-folder", (test) => {
 
       assert.match(
         refusal(() => {
-          openLocalFolder(directory, { nodes: 3, port: 7_000 });
+          openLocalFolder(directory, { nodes: 3, port: 7_000 }, false);
         }),
         "holds the data of a single node; start it with --nodes 1, or",
       );
@@ -71,7 +71,7 @@ suite("cli/local-folder", (test) => {
       writeFileSync(join(directory, "file"), "");
       assert.match(
         refusal(() => {
-          openLocalFolder(join(directory, "file"), { nodes: 3, port: 1 });
+          openLocalFolder(join(directory, "file"), { nodes: 3, port: 1 }, false);
         }),
         "is a file",
       );
@@ -80,7 +80,7 @@ suite("cli/local-folder", (test) => {
         writeFileSync(join(directory, "data", "local.json"), text);
         assert.match(
           refusal(() => {
-            openLocalFolder(join(directory, "data"), { nodes: 3, port: 1 });
+            openLocalFolder(join(directory, "data"), { nodes: 3, port: 1 }, false);
           }),
           "local.json is damaged",
         );

@@ -1,17 +1,18 @@
 /** Runs `paxlock local` with real processes: three nodes are started, displayed and stopped together. */
 // runner: release
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { ManagedProcess } from "../support/managed-process.ts";
 import { paxlockCommand, runPaxlock } from "../support/paxlock-process.ts";
-import { freePortRange } from "../support/ports.ts";
+import { freePort, freePortRange } from "../support/ports.ts";
 import { findProgram } from "../support/programs.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { until } from "../support/until.ts";
 
 const READY_LIMIT_MS = 60_000;
 const STOP_LIMIT_MS = 40_000;
@@ -113,6 +114,38 @@ suite(
         const again = await startLocal(cwd, port);
         assert.is(await call(port + 1, "GET", "lock"), "me");
         assert.is((await again.process.end("SIGTERM", STOP_LIMIT_MS)).code, 0);
+      });
+    });
+
+    test("the last line names the agent's port, and emptied nodes never bootstrap again", async () => {
+      await withTemporaryDirectory(async (cwd) => {
+        const [port, agent] = [await freeRange(), await freePort()];
+        const more = ["--agent-port", String(agent)];
+        const local = await startLocal(cwd, port, more);
+        assert.match(local.process.stdout, new RegExp(`-p ${agent} GET my-lock\\n$`));
+        assert.is(await call(port, "SET", "lock", "me", "NX", "PX", 600_000), "OK");
+        const data = (id: number): string => join(local.directory, `node-${id}`);
+        await until("the signals are used", () =>
+          [1, 2, 3].every((id) => !existsSync(join(data(id), "bootstrap.signal"))),
+        );
+        await local.process.end("SIGTERM", STOP_LIMIT_MS);
+        const args = ["local", "--port", String(port), "--dir", "data", ...more];
+
+        rmSync(data(3), { recursive: true });
+        const two = new ManagedProcess(paxlockCommand(args, {}, cwd));
+        try {
+          for (const line of [/node 3 down: .*holds no data/, /node 1 is up/, /node 2 is up/])
+            await two.until(() => line.exec(two.stdout), READY_LIMIT_MS);
+          assert.is(await call(port, "GET", "lock"), "me");
+        } finally {
+          await two.end("SIGTERM", STOP_LIMIT_MS);
+        }
+
+        for (const id of [1, 2]) rmSync(data(id), { recursive: true });
+        const none = await runPaxlock(args, { cwd, limitMs: STOP_LIMIT_MS });
+        assert.is(none.code, 1);
+        assert.match(none.stderr, /holds no data.*--bootstrap yes/);
+        assert.not([1, 2, 3].some((id) => existsSync(data(id))));
       });
     });
 

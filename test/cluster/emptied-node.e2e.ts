@@ -4,7 +4,7 @@ import { join } from "node:path";
 import * as assert from "uvu/assert";
 import { ManagedProcess } from "../support/managed-process.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
-import { paxlockCommand, runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
+import { paxlockCommand, runPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
@@ -101,9 +101,9 @@ suite(
         await cluster.node(1).stop();
         const forbidden = await runPaxlock([...cluster.serveArgs(1, [1, 2, 3]), "--bootstrap=no"]);
         assert.is(forbidden.code, 1);
-        assert.match(forbidden.stderr, "--bootstrap no forbids");
+        assert.match(forbidden.stderr, "holds no data");
 
-        // Without the option, this is the same as the first start of a majority of a new cluster.
+        // With `--bootstrap yes`, this is the same as the first start of a majority of a new cluster.
         await Promise.all([cluster.node(1).restart(), cluster.node(2).restart()]);
         const client = await cluster.node(1).client();
         assert.is(await client.call("SET", "other", "bob", "NX"), "OK");
@@ -135,23 +135,6 @@ suite(
         await runUntil([`--peers=1=127.0.0.1:${own}`, "--bootstrap-wait=60s"], /bootstrapping/);
         const peers = `--peers=1=127.0.0.1:${own},2=127.0.0.1:${other}`;
         await runUntil([peers, "--bootstrap-wait=0"], /"ready"/);
-      });
-    });
-
-    test("--bootstrap no refuses an empty directory without creating it, and opens one with data", async () => {
-      await withTemporaryDirectory(async (scratch) => {
-        const directory = join(scratch, "data");
-        const args = ["--bootstrap", "no"];
-        const port = String(await freePort());
-        const refused = await runPaxlock(["serve", "--port", port, "--dir", directory, ...args]);
-        assert.is(refused.code, 1);
-        assert.match(refused.stderr, /holds no data, and --bootstrap no forbids/);
-        assert.not.ok(existsSync(directory));
-
-        await withPaxlock({ directory }, () => undefined);
-        await withPaxlock({ directory, args }, async (node) => {
-          assert.is(await (await node.client()).call("SET", "order", "alice"), "OK");
-        });
       });
     });
   },

@@ -42,7 +42,7 @@ async function withHost(body: (host: DebianHost) => Promise<void>): Promise<void
 /** Starts a node on port 7000, and a tenant's agent on the default port. Returns the function that stops both. */
 async function startServices(host: DebianHost): Promise<() => Promise<void>> {
   const node = host.start(
-    "echo $$ >pids; exec paxlock serve --port 7000 --http-port 8080 --dir data",
+    "echo $$ >pids; exec paxlock serve --bootstrap yes --port 7000 --http-port 8080 --dir data",
   );
   await node.until(() => node.stdout.includes('"msg":"ready"'));
   await host.run(`echo secret >password

@@ -210,7 +210,10 @@ export function tlsOptions(port: number | string, { cert, key, ca }: TlsFiles): 
   ];
 }
 
-/** Returns the spawn options for `paxlock <args>`, for tests that handle the standard streams themselves. */
+/**
+ * Returns the spawn options for `paxlock <args>`, for tests that handle the standard streams themselves. A node may
+ * bootstrap, unless `args` or `env` say otherwise. To test the default, use {@link withoutBootstrap}.
+ */
 export function paxlockCommand(
   args: readonly string[],
   env: Readonly<Record<string, string>> = {},
@@ -221,12 +224,23 @@ export function paxlockCommand(
     ? [fileURLToPath(new URL("dist/cli/main.js", root))]
     : ["--import", import.meta.resolve("tsx"), fileURLToPath(new URL("src/cli/main.ts", root))];
   const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith("PAXLOCK_"));
+  const first = args[0] === "serve" && root.href === ROOT.href ? { PAXLOCK_BOOTSTRAP: "yes" } : {};
   return {
     command: process.env["SERVER_NODE"] ?? process.execPath,
     args: [...entry, ...args],
-    env: { ...Object.fromEntries(inherited), ...codeCache(args), ...env },
+    env: { ...Object.fromEntries(inherited), ...codeCache(args), ...first, ...env },
     ...(cwd !== undefined && { cwd }),
   };
+}
+
+/** Returns the spawn options for `paxlock <args>` as a user types it. */
+export function withoutBootstrap(
+  args: readonly string[],
+  cwd: string,
+): ReturnType<typeof paxlockCommand> {
+  const command = paxlockCommand(args, {}, cwd);
+  const { PAXLOCK_BOOTSTRAP: _, ...env } = command.env ?? {};
+  return { ...command, env };
 }
 
 /** From Node 22 on, the cache saves a third of a start. Servers have their own, because they change V8's flags. */

@@ -13,6 +13,8 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
+import { hasData } from "../../node/auto-join.ts";
+import { BOOTSTRAP_SIGNAL } from "../../storage/format.ts";
 
 /** The settings that are fixed when the directory is created, because the nodes use them to find each other. */
 export interface LocalCluster {
@@ -83,8 +85,15 @@ export function refuseCluster(directory: string): void {
   );
 }
 
-/** Creates the directory of a new cluster, or checks that an existing directory has the same settings. */
-export function openLocalFolder(directory: string, cluster: LocalCluster): void {
+/**
+ * Creates the directory of a new cluster, or checks that an existing directory has the same settings. With `bootstraps`,
+ * each node of a new cluster may bootstrap once.
+ */
+export function openLocalFolder(
+  directory: string,
+  cluster: LocalCluster,
+  bootstraps: boolean,
+): void {
   refuseLoneNode(directory);
   const found = readLocalCluster(directory);
   if (found !== null) {
@@ -97,6 +106,12 @@ export function openLocalFolder(directory: string, cluster: LocalCluster): void 
   }
   try {
     mkdirSync(directory, { recursive: true, mode: 0o700 });
+    if (bootstraps && !hasNodeData(directory, cluster.nodes)) {
+      for (const data of dataDirectories(directory, cluster.nodes)) {
+        mkdirSync(data, { recursive: true, mode: 0o700 });
+        writeFileSync(join(data, BOOTSTRAP_SIGNAL), "");
+      }
+    }
     writeFileSync(join(directory, FILE), `${JSON.stringify(cluster)}\n`, {
       flag: "wx",
       flush: true,
@@ -104,6 +119,14 @@ export function openLocalFolder(directory: string, cluster: LocalCluster): void 
   } catch (thrown) {
     throw new LocalFolderError(`cannot write to ${directory}: ${messageOf(thrown)}`);
   }
+}
+
+export function hasNodeData(directory: string, nodes: number): boolean {
+  return dataDirectories(directory, nodes).some(hasData);
+}
+
+function dataDirectories(directory: string, nodes: number): string[] {
+  return Array.from({ length: nodes }, (_, index) => nodePaths(directory, index + 1).data);
 }
 
 /** Where node `id` keeps its data and writes its log. */

@@ -95,10 +95,11 @@ function dashboardLine(nodes: readonly ShownNode[]): string[] {
   return first === undefined ? [] : [`  dashboard      ${first}`];
 }
 
-/** Returns two example commands: one acquires a lock through one node, and the other inspects it through another. */
-export function tryLines({ nodes, password }: Shown): string[] {
+/** Returns two example commands, which acquire and inspect a lock through the agent, or else through two nodes. */
+export function tryLines({ nodes, agent, password }: Shown): string[] {
   const up = nodes.filter(({ state }) => state === "up");
-  const reached = up.length >= 2 ? up : nodes;
+  const direct = up.length >= 2 ? up : nodes;
+  const reached = agent === undefined || agent.state === "ended" ? direct : [agent, agent];
   const lines = ["SET my-lock me NX PX 30000", "GET my-lock"];
   return reached.slice(0, lines.length).map(({ options: { host, port } }, index) => {
     const at = host === "127.0.0.1" ? "" : ` -h ${host}`;
@@ -188,6 +189,9 @@ function hint({ stopping, enterStarts, nodes, agent }: Shown): string {
   const ended = nodes.filter(({ state }) => state === "ended").map(({ options }) => options.id);
   if (ended.length === 0 && agent?.state === "ended" && enterStarts)
     return "Ctrl-C stops all nodes. Enter restarts the agent.";
-  if (ended.length === 0 || !enterStarts) return "Ctrl-C stops all nodes.";
+  if (ended.length === 0 || !enterStarts) {
+    if (agent === undefined || agent.state === "ended") return "Ctrl-C stops all nodes.";
+    return `Connect to the agent on port ${agent.options.port}. Ctrl-C stops all nodes.`;
+  }
   return `Ctrl-C stops all nodes. Enter restarts node ${ended.join(" and ")}.`;
 }

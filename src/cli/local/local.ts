@@ -1,6 +1,6 @@
 /**
  * `paxlock local`: runs a cluster on this machine, with one process per node. `npm start` runs this command.
- * With `--nodes 1`, it is equivalent to `paxlock serve`.
+ * With `--nodes 1`, it is equivalent to `paxlock serve --bootstrap yes`.
  *
  * | event | result |
  * |---|---|
@@ -10,16 +10,17 @@
  * | a node exits later | shows the node as down and continues, so that users can try a failover |
  * | the last node exits | exit code 1 |
  */
-import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { formatEndpoint } from "../../base/address.ts";
 import type { Configuration } from "../../config/configuration.ts";
 import { VERSION } from "../../config/version.ts";
 import { REPLICA_COUNTS } from "../../base/replica-counts.ts";
+import { hasData } from "../../node/auto-join.ts";
 import { VERDICT_EXIT_CODE } from "../../node/start-error.ts";
 import { complain, EXIT, UsageError, warn } from "../output/complain.ts";
 import {
+  hasNodeData,
   LocalFolderError,
   nodePaths,
   openLocalFolder,
@@ -81,8 +82,9 @@ export async function local(argv: readonly string[]): Promise<void> {
     if (nodes === 1) {
       refuseCluster(configuration.directory);
       const history = await openLocalHistory(configuration, split.serve);
+      const first = configuration.given.has("bootstrap") ? [] : ["--bootstrap", "yes"];
       // Imported late, because the supervisor of a cluster needs neither the logger nor the storage engine.
-      await (await import("../serve.ts")).serve(history.serve, history.close);
+      await (await import("../serve.ts")).serve([...history.serve, ...first], history.close);
       return;
     }
     const problem = clusterProblem(configuration, nodes);
@@ -144,14 +146,15 @@ async function runCluster(options: ClusterOptions): Promise<void> {
   }
   const ownAgentPort = await agentPort(configuration, count, options.givenAgentPort);
   const placed = count === LOCAL_NODES.placed && options.replicas === null ? { replicas: 3 } : {};
-  openLocalFolder(directory, { nodes: count, port, ...placed });
+  const bootstraps = !configuration.given.has("bootstrap");
+  openLocalFolder(directory, { nodes: count, port, ...placed }, bootstraps);
   const { serve, close } = await openLocalHistory(configuration, options.serve);
   // An existing cluster keeps the setting with which it was created.
   const replicas = options.replicas ?? readLocalCluster(directory)?.replicas;
   const peers = ids.map((id) => `${id}=127.0.0.1:${port + id - 1 + PEER_PORT_DISTANCE}`).join(",");
   const host = reachable(bind[0] ?? "");
   // All nodes are created here and now, so there is no existing cluster to wait for.
-  const isNew = ids.every((id) => !existsSync(nodePaths(directory, id).data));
+  const isNew = !hasNodeData(directory, count);
   const wait = isNew && !configuration.given.has("bootstrap-wait") ? ["--bootstrap-wait", "0"] : [];
   const sentinelPort = await firstSentinelPort(configuration, count);
   const supervisor = new Supervisor(
@@ -175,6 +178,7 @@ async function runCluster(options: ClusterOptions): Promise<void> {
           directory,
         ),
     { directory, password: password !== "" },
+    isNew ? [] : ids.filter((id) => !hasData(nodePaths(directory, id).data)),
   );
   const exitCode = await supervisor.run();
   await close();
@@ -202,12 +206,13 @@ class Supervisor {
   readonly #agent: LocalNode | null;
   readonly #processes: readonly LocalNode[];
   readonly #about: Pick<Shown, "directory" | "password">;
+  /** The IDs of the nodes that have no data, although others have. */
+  readonly #emptied: readonly number[];
   readonly #screen = new Screen(process.stdout);
   readonly #takesEnter = process.stdin.isTTY && process.stdout.isTTY;
   readonly #wake: { now: () => void } = { now: () => undefined };
   #before: readonly ShownNode[] = [];
   #agentBefore = "";
-  #saidReady = false;
   #stopSignal: StopSignal | "SIGHUP" | null = null;
   /** The first node that exited before it ever replied. */
   #unstarted: LocalNode | null = null;
@@ -217,7 +222,9 @@ class Supervisor {
     nodes: readonly LocalNode[],
     agent: LocalNode | null,
     about: Pick<Shown, "directory" | "password">,
+    emptied: readonly number[],
   ) {
+    this.#emptied = emptied;
     this.#nodes = nodes;
     this.#agent = agent;
     this.#processes = agent === null ? nodes : [...nodes, agent];
@@ -250,10 +257,9 @@ class Supervisor {
 
   #start(node: LocalNode): void {
     node.start(() => {
-      // A node that its peers have barred, for example after its removal, does not keep the others from serving.
-      const hasVerdict = node.exitCode === VERDICT_EXIT_CODE && this.#nodes.length > 1;
-      if (!this.#answered.has(node) && !hasVerdict && node !== this.#agent)
-        this.#unstarted ??= node;
+      // A node that has lost its data, or that its peers have barred, does not keep the others from serving.
+      const isOut = node.exitCode === VERDICT_EXIT_CODE || this.#emptied.includes(node.options.id);
+      if (!this.#answered.has(node) && !isOut && node !== this.#agent) this.#unstarted ??= node;
       this.#wake.now();
     });
   }
@@ -337,16 +343,15 @@ class Supervisor {
       this.#screen.show(localScreen(shown));
       return;
     }
-    for (const line of changes(this.#before, nodes, shown.stopping))
-      process.stdout.write(`${line}\n`);
+    const lines = changes(this.#before, nodes, shown.stopping);
     this.#before = nodes;
     const agent = this.#agent === null ? "" : agentText(this.#agent);
-    if (agent !== this.#agentBefore) process.stdout.write(`agent ${agent}\n`);
+    if (agent !== this.#agentBefore) lines.push(`agent ${agent}`);
     this.#agentBefore = agent;
-    if (!this.#saidReady && isWhole(nodes)) {
-      this.#saidReady = true;
-      process.stdout.write(`ready; try: ${tryLines(shown).join("; ")}\n`);
-    }
+    // Repeated after each change, so that the last line always shows where to connect.
+    if (lines.length > 0 && !shown.stopping && isWhole(nodes))
+      lines.push(`ready; try: ${tryLines(shown).join("; ")}`);
+    for (const line of lines) process.stdout.write(`${line}\n`);
   }
 
   /** Waits until the next status poll is due or an event interrupts the wait. */

@@ -98,13 +98,13 @@ export const CLUSTER_OPTIONS = [
     section: "Cluster",
     kind: "choice",
     placeholder: "yes|no|restore",
-    default: "yes",
+    default: "no",
     choices: ["yes", "no", "restore"],
     synonyms: { true: "yes", false: "no" },
     meaning:
-      "Whether a node with an empty data directory may start a new cluster. With no, it exits unless it is joining. With restore, the new cluster serves no keys until paxlock restore has completed. In production, choose no: an empty file bootstrap.signal or restore.signal in the data directory then overrides it once, and the node deletes that file.",
+      "Whether a node with an empty data directory may start a new cluster. With no, it exits unless it is joining. Pass yes at the first start only, also for a single node. With restore, the new cluster serves no keys until paxlock restore has completed. An empty file bootstrap.signal or restore.signal in the data directory overrides no once, and the node deletes that file.",
     danger:
-      "If set to yes, nodes that lose their data while isolated can start a second cluster and grant the same locks again.",
+      "While it is yes, a wrong --dir or a lost volume can start a second cluster, which grants the same locks again.",
   },
   {
     name: "bootstrap-wait",

@@ -1,0 +1,54 @@
+/** A node starts a new cluster only when it is asked to. */
+import { mkdirSync, readdirSync } from "node:fs";
+import { join } from "node:path";
+import * as assert from "uvu/assert";
+import { ManagedProcess } from "../support/managed-process.ts";
+import { withoutBootstrap } from "../support/paxlock-process.ts";
+import { freePort } from "../support/ports.ts";
+import { RespClient } from "../support/resp-client.ts";
+import { suite } from "../support/suite.ts";
+import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+
+suite(
+  "node/first-start",
+  (test) => {
+    test("a missing or empty directory is refused and left as it is", async () => {
+      await withTemporaryDirectory(async (cwd) => {
+        mkdirSync(join(cwd, "unmounted"));
+        const member = ["--node-id", "1", "--peers", `1=127.0.0.1:${await freePort()}`];
+        for (const args of [
+          ["serve", "--port", "0"],
+          ["serve", "--port", "0", "--dir", "unmounted", "--history", "file:unmounted/history"],
+          ["serve", "--port", "0", "--dir", "a/typo", ...member],
+          ["check", "--dir", "unmounted"],
+        ]) {
+          const node = new ManagedProcess(withoutBootstrap(args, cwd));
+          assert.is((await node.waitForExit(30_000)).code, 1);
+          assert.match(node.stderr, /^paxlock: .* holds no data\..* --bootstrap yes, this once\n$/);
+          assert.equal(readdirSync(cwd, { recursive: true }), ["unmounted"]);
+        }
+      });
+    });
+
+    test("only the first start needs --bootstrap yes, even if it is killed", async () => {
+      await withTemporaryDirectory(async (cwd) => {
+        const port = await freePort();
+        const acquire = async (...more: readonly string[]): Promise<unknown> => {
+          const args = ["serve", "--port", String(port), ...more];
+          const node = new ManagedProcess(withoutBootstrap(args, cwd));
+          try {
+            await node.until(() => /"ready"/.exec(node.stdout));
+            const client = await RespClient.connect({ port });
+            return await client.call("SET", "job", "me", "NX").finally(() => client.close());
+          } finally {
+            await node.end("SIGKILL");
+          }
+        };
+
+        assert.is(await acquire("--bootstrap", "yes"), "OK");
+        assert.is(await acquire(), null);
+      });
+    });
+  },
+  { timeoutMs: 120_000 },
+);
