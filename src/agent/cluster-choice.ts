@@ -10,50 +10,45 @@ export interface Vote {
 }
 
 export class ClusterChoice {
+  /** Its identity is empty if the agent's stored file has only a name. */
   own: ClusterName | null;
-  /** False while the agent knows only a cluster that could never carry a stream. */
-  #isSettled: boolean;
   #isTentative: boolean;
 
   constructor(own: ClusterName | null, isTentative = false) {
-    [this.own, this.#isSettled, this.#isTentative] = [own, own !== null, isTentative];
+    [this.own, this.#isTentative] = [own, isTentative];
   }
 
   /** Call this after a verdict, and whenever a node of the agent's cluster answers. */
-  use(cluster: ClusterName, carriesStreams: boolean): void {
+  use(cluster: ClusterName): void {
     [this.own, this.#isTentative] = [cluster, false];
-    this.#isSettled ||= carriesStreams;
   }
 
   isOwn(cluster: ClusterName | null): boolean {
-    if (cluster === null || cluster.identity !== this.own?.identity) return false;
-    return cluster.identity !== "" || cluster.name === this.own.name;
+    return cluster !== null && cluster.identity !== "" && cluster.identity === this.own?.identity;
   }
 
-  /** Also true in an upgrade, in which the nodes and the agent get the identity at slightly different times. */
+  /** Also true for any cluster with the stored name, until the agent has chosen an identity. */
   mayBeOwn(cluster: ClusterName): boolean {
-    const lacksIdentity = cluster.identity === "" || this.own?.identity === "";
-    return lacksIdentity ? cluster.name === this.own?.name : this.isOwn(cluster);
+    return this.own?.identity === "" ? cluster.name === this.own.name : this.isOwn(cluster);
   }
 
-  /** Says whether `other` is the agent's first cluster or its own with a new identity (`same`), or replaces it (`next`). */
+  /** Says whether `other` is the agent's first cluster or the one with its stored name (`same`), or replaces it (`next`). */
   judge(other: ClusterIdentity, configured: Vote[], learnt: Vote[]): "same" | "next" | null {
     const { own } = this;
     const isFor = ({ cluster }: Vote): boolean =>
       cluster?.identity === other.identity && cluster.name === other.name;
     const share = (votes: readonly Vote[]): number => votes.filter(isFor).length / votes.length;
-    if (own === null || (!this.#isSettled && other.identity !== "")) {
+    if (own === null) {
       // Half of the addresses suffice if the others are absent, so that an agent with two survives the loss of one.
       const present = configured.filter((vote) => isFor(vote) || !vote.isAbsent);
       if (share(present) <= 1 / 2 || !configured.some(isFor)) return null;
-      return share(configured) >= 1 / 2 || other.identity === "" ? "same" : null;
+      return share(configured) >= 1 / 2 ? "same" : null;
     }
     if (this.#isTentative && [...configured, ...learnt].every(isFor)) return "next";
     if (own.identity === "") {
-      const isUpgraded = other.name === own.name && other.identity !== "";
       const preferred = learnt.length > 0 ? learnt : configured;
       const answered = preferred.filter(({ cluster }) => cluster !== null);
-      return isUpgraded && share(answered) > 1 / 2 ? "same" : null;
+      return other.name === own.name && share(answered) > 1 / 2 ? "same" : null;
     }
     if (other.replaces.includes(own.identity)) return "next";
     if (!other.ancestors.includes(own.identity)) return null;

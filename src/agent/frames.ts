@@ -21,12 +21,16 @@ export const LINK_REQUEST = `*3\r\n$6\r\nCLIENT\r\n$4\r\nLINK\r\n$1\r\n${LINK_VE
 export const LINK_ACCEPTED = "+OK\r\n";
 
 /**
- * The revisions of the frames. A link uses the lower revision of its two sides. A frame, field, flag or enum value may
- * be sent only if the link's revision has it, because decoders are strict.
+ * The revisions of the frames. Each side names its latest, and rejects another side below its least. A link uses the
+ * lower revision of the two. A frame, field, flag or enum value may be sent only if that has it, because decoders are
+ * strict.
  */
-export const REVISIONS = { v0_11: 1, v0_13: 2, loginBarrier: 3, v0_14: 4 } as const;
+export const LEAST_REVISION = 4;
 
-export const LATEST_REVISION: number = REVISIONS.v0_14;
+export const LATEST_REVISION = 4;
+
+/** The first release that has {@link LEAST_REVISION}. */
+export const LEAST_RELEASE = "0.14.0";
 
 /** The largest payload of a `data` frame. */
 export const DATA_BYTES_MAX = 32 * 1024;
@@ -40,7 +44,7 @@ export const STATE_BYTES_MAX = 64 * 1024;
 /** The largest frame that a node accepts, also before a login. It has room for a state, a cursor and a password. */
 export const AGENT_FRAME_BYTES_MAX = 128 * 1024;
 
-/** The largest frame that an agent accepts. At revision 1, only the node's limits bound an `out` frame. */
+/** The largest frame that an agent accepts. */
 export const NODE_FRAME_BYTES_MAX = 1024 * 1024 * 1024;
 
 /** The bytes that either side may send on a stream before it needs credit. */
@@ -89,9 +93,8 @@ export interface OpenFrame extends OnStream {
   readonly answered: number;
   /** The commands up to this offset may have run on another node. */
   readonly resentThrough: number;
-  /** Absent before revision 2. */
-  readonly history?: StreamHistory;
-  /** Present if a node without room should close the stream as `full`, instead of returning an error. Since revision 4. */
+  readonly history: StreamHistory;
+  /** Present if a node without room should close the stream as `full`, instead of returning an error. */
   readonly mayOverflow?: true;
 }
 
@@ -103,8 +106,6 @@ export interface StreamHistory {
   readonly waitedMs: Millis;
   /** How often the stream has been opened before. It orders the copies of a wait [S9]. */
   readonly attempt: number;
-  /** A node without the barrier behind logins [S10] may have run the commands up to here. Absent before revision 3. */
-  readonly noBarrierThrough?: number | undefined;
 }
 
 /** Follows an `out` frame that ends a wait, and replaces the stamps of the input behind that wait [S10]. */
@@ -115,7 +116,7 @@ export interface RestampFrame extends OnStream {
 
 /**
  * From a node: asks the agent not to move the stream until the command that ends at `offset` is answered. The agent
- * agrees by returning the frame. It needs revision 2.
+ * agrees by returning the frame.
  */
 export interface TieFrame extends OnStream {
   readonly kind: "tie";
@@ -138,7 +139,7 @@ export interface CreditFrame extends OnStream {
 
 /**
  * The first frame of a node, which the agent answers with its own first frame. It is encoded as credit for handle 0,
- * which no stream has, so a side at revision 1 ignores it.
+ * which no stream has.
  */
 export interface RevisionFrame {
   readonly kind: "revision";
@@ -150,11 +151,11 @@ export interface ReportFrame {
   readonly kind: "report";
   readonly report: SelfReport;
   readonly login: Login | null;
-  /** Present if the agent sends `report-moved` before it closes the link or stops. Since revision 4. */
+  /** Present if the agent sends `report-moved` before it closes the link or stops. */
   readonly saysGoodbye?: true;
 }
 
-/** Cancels the waits of streams that have ended. A link has one such request at a time. Since revision 4. */
+/** Cancels the waits of streams that have ended. A link has one such request at a time. */
 export interface CancelFrame {
   readonly kind: "cancel";
   readonly streams: readonly EndedStream[];
@@ -177,7 +178,7 @@ export type AgentFrame =
   | { readonly kind: "report-moved" }
   /** Selects the interval of heartbeats. The agent watches a link while it expects messages or late replies there. */
   | { readonly kind: "watch"; readonly isWatched: boolean }
-  /** Requests a `nodes` frame, and another after each change. Since revision 2. */
+  /** Requests a `nodes` frame, and another after each change. */
   | { readonly kind: "follow" }
   /** Requests a `status` frame. It is urgent if the agent is waiting for replies or doubts a link. */
   | { readonly kind: "probe"; readonly isUrgent: boolean };
@@ -191,7 +192,7 @@ export interface OutFrame extends OnStream {
   readonly isResumable: boolean;
   /** True if the connection receives messages, and so needs a node even while it sends nothing. */
   readonly isListening: boolean;
-  /** Present if the last answered command is a wait, behind which no node has started anything. Since revision 2. */
+  /** Present if the last answered command is a wait, behind which no node has started anything. */
   readonly endsWait?: true;
   /** The connection's settings at `restart`, or null if they are unchanged. Only nodes interpret it. */
   readonly state: Uint8Array | null;
@@ -200,7 +201,7 @@ export interface OutFrame extends OnStream {
   readonly bytes: Uint8Array;
 }
 
-/** The beginning of the bytes of the stream's next `out` frame. Since revision 2. */
+/** The beginning of the bytes of the stream's next `out` frame. */
 export interface PartFrame extends OnStream {
   readonly kind: "part";
   readonly bytes: Uint8Array;
@@ -235,8 +236,8 @@ export interface StatusFrame {
   readonly node: NodeId;
   readonly cluster: string;
   readonly state: (typeof NODE_STATES)[number];
-  /** False until the cluster has reached the feature level of receipts. The node accepts no stream until then. */
-  readonly hasReceipts: boolean;
+  /** False until the node knows its cluster's identity. It must get no stream until then. */
+  readonly hasIdentity: boolean;
   /** The current stamp. The agent continues it with its monotonic clock. */
   readonly stamp: WallMillis;
   /** How long the node has been waiting for a leader to answer its check. */
@@ -257,17 +258,17 @@ export interface NodesFrame {
   readonly addresses: readonly string[];
   /** The clusters from which splits have separated this one. */
   readonly splitClusters: readonly string[];
-  /** For each address, the IP address at which the sender has a link to that node, or an empty string. Since revision 4. */
+  /** For each address, the IP address at which the sender has a link to that node, or an empty string. Absent during a split. */
   readonly ips?: readonly string[];
 }
 
-/** Sent when an unready node has no leader for any hash slot, and when that ends. Since revision 4. */
+/** Sent when an unready node has no leader for any hash slot, and when that ends. */
 export interface LeaderlessFrame {
   readonly kind: "leaderless";
   readonly isLeaderless: boolean;
 }
 
-/** Precedes a status that answers the agent's revision, and the first status after each change. Since revision 4. */
+/** Precedes a status that answers the agent's revision, and the first status after each change. */
 export interface ClusterFrame {
   readonly kind: "cluster";
   readonly cluster: ClusterIdentity;
@@ -435,11 +436,11 @@ function writeOpen(writer: ByteWriter, frame: OpenFrame): void {
   writer.varint(frame.restart);
   writer.varint(frame.answered);
   writer.varint(frame.resentThrough);
-  if (frame.history === undefined) return;
   writer.varint(frame.history.tiedThrough);
   writer.varint(frame.history.waitedMs);
   writer.varint(frame.history.attempt);
-  if (frame.history.noBarrierThrough !== undefined) writer.varint(frame.history.noBarrierThrough);
+  // See `readOpen`.
+  writer.varint(0);
   if (frame.mayOverflow === true) writer.u8(1);
 }
 
@@ -455,7 +456,7 @@ function writeStatus(writer: ByteWriter, frame: StatusFrame): void {
   writer.varint(frame.node);
   writer.text(frame.cluster);
   writer.u8(NODE_STATES.indexOf(frame.state));
-  writer.u8(Number(frame.hasReceipts));
+  writer.u8(Number(frame.hasIdentity));
   writer.varint(frame.stamp);
   writer.varint(frame.stalledMs);
 }
@@ -491,6 +492,14 @@ export function decodeNodeFrame(body: Uint8Array): NodeFrame | null {
   const reader = new ByteReader(body);
   const frame = readNodeFrame(reader);
   return reader.finished() ? frame : null;
+}
+
+/** Returns what a rejected agent's frame requests, if it needs a reply. These codes are the same in all revisions. */
+export function requestOf(body: Uint8Array): "status" | { readonly opens: number } | null {
+  const reader = new ByteReader(body);
+  const code = reader.u8();
+  if (code === CODES.open) return { opens: reader.varint() };
+  return code === CODES.probe ? "status" : null;
 }
 
 function readAgentFrame(reader: ByteReader): AgentFrame | null {
@@ -553,8 +562,8 @@ function readCredit(reader: ByteReader, handle: number): CreditFrame | RevisionF
 }
 
 function readOpen(reader: ByteReader, handle: number): OpenFrame | null {
-  const frame: OpenFrame = {
-    kind: "open",
+  const frame = {
+    kind: "open" as const,
     handle,
     id: reader.text(),
     port: reader.varint(),
@@ -564,21 +573,17 @@ function readOpen(reader: ByteReader, handle: number): OpenFrame | null {
     restart: reader.varint(),
     answered: reader.varint(),
     resentThrough: reader.varint(),
-    ...(reader.remaining > 0 && {
-      history: {
-        tiedThrough: reader.varint(),
-        waitedMs: reader.varint(),
-        attempt: reader.varint(),
-        ...(reader.remaining > 0 && { noBarrierThrough: reader.varint() }),
-      },
-    }),
-    ...(reader.remaining > 0 && readFlag(reader) && { mayOverflow: true }),
+    history: { tiedThrough: reader.varint(), waitedMs: reader.varint(), attempt: reader.varint() },
   };
-  const { id, port, state, restart, answered, resentThrough } = frame;
+  const { id, port, state, restart, answered, resentThrough, history } = frame;
+  // An agent of 0.14.0 names the commands that a node may have started without any barrier. Ties have the same effect.
+  history.tiedThrough = Math.max(history.tiedThrough, Math.min(reader.varint(), resentThrough));
+  const mayOverflow = reader.remaining > 0 && readFlag(reader);
   // Offsets must remain exact integers while the stream grows.
   const isOrdered = restart <= answered && answered <= resentThrough && resentThrough <= 2 ** 52;
   const fits = id.length === STREAM_ID_BYTES && port <= PORT_MAX && state.length <= STATE_BYTES_MAX;
-  return isOrdered && fits ? frame : null;
+  if (!isOrdered || !fits) return null;
+  return mayOverflow ? { ...frame, mayOverflow } : frame;
 }
 
 function readNodeFrame(reader: ByteReader): NodeFrame | null {
@@ -642,7 +647,7 @@ function readStatus(reader: ByteReader): StatusFrame | null {
     node,
     cluster,
     state,
-    hasReceipts: readFlag(reader),
+    hasIdentity: readFlag(reader),
     stamp: reader.varint(),
     stalledMs: reader.varint(),
   };

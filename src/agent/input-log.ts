@@ -78,13 +78,9 @@ export class InputLog {
     }
   }
 
-  /** Removes and returns all input. */
-  take(): Uint8Array[] {
-    const all = [];
-    for (let chunk = this.#first; chunk !== null; chunk = chunk.next) all.push(chunk.bytes);
+  clear(): void {
     this.unsent = null;
     this.dropThrough(Infinity);
-    return all;
   }
 
   #count(bytes: number): void {

@@ -5,7 +5,7 @@
 import type { Millis } from "../base/ids.ts";
 import { HEARTBEAT_MS, LATE_MS } from "./frames.ts";
 
-/** The intervals of probes without heartbeats, as with a node before 0.13.0. */
+/** The intervals of probes while heartbeats are missing. */
 const PROBE_MS = { watched: 90, other: 1_000 };
 
 /** With heartbeats, the interval doubles up to this one. Probes still measure the round trip, and keep the link open. */

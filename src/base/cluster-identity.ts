@@ -4,7 +4,7 @@ import type { NodeId } from "./ids.ts";
 export interface ClusterName {
   /** The value of `--cluster-id`, which many clusters share. */
   readonly name: string;
-  /** Random. Empty below feature level 17. */
+  /** Random. Empty until the cluster has recorded its members. */
   readonly identity: string;
 }
 

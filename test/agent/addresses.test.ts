@@ -4,7 +4,7 @@ import { AGENT_PATIENCE_MS } from "../../src/base/limits.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { suite } from "../support/suite.ts";
 import type { FakeNode } from "./fake-nodes.ts";
-import { BALANCER, FakeCluster, VirtualAgent } from "./fake-nodes.ts";
+import { BALANCER, FakeCluster, identityOfName, VirtualAgent } from "./fake-nodes.ts";
 
 const addressesOf = (nodes: readonly FakeNode[]): string[] => nodes.map(({ address }) => address);
 
@@ -23,11 +23,16 @@ function form(
   }
 }
 
+/** Makes the nodes the members of a cluster that is restored from the first one. */
+function restore(nodes: readonly FakeNode[]): void {
+  for (const node of nodes) node.identity = { replaces: [identityOfName("one")] };
+  form(nodes, "two");
+}
+
 /** Six machines. The first three are the cluster, and the agent's configuration lists them. */
 function started(followsNodes: boolean, seed = "agent") {
   const cluster = new FakeCluster(6, 6379);
   const [first, second] = [cluster.nodes.slice(0, 3), cluster.nodes.slice(3)];
-  for (const node of cluster.nodes) node.hasHeartbeats = true;
   form(first);
   const start = (earlier: VirtualAgent | null, listed = first): VirtualAgent => {
     const known = earlier === null ? null : knownBy(earlier);
@@ -237,7 +242,7 @@ suite("agent: following the nodes", (test) => {
     const { cluster, first, second, agent } = replaced();
     for (const node of second) node.kill();
     cluster.pass(20_000);
-    form(first, "two");
+    restore(first);
     for (const node of first) node.isUp = true;
     cluster.pass(AGENT_PATIENCE_MS + 3_000);
 
@@ -268,7 +273,7 @@ suite("agent: following the nodes", (test) => {
   test("a cluster that is restored at the learnt addresses gets only new connections", () => {
     const { cluster, second, agent, client } = replaced();
     for (const node of second) node.kill();
-    form(second, "two");
+    restore(second);
     for (const node of second) node.isUp = true;
     cluster.pass(AGENT_PATIENCE_MS + 3_000);
     const fresh = agent.connect("b");
@@ -295,6 +300,12 @@ suite("agent: following the nodes", (test) => {
         const { cluster, first, second, agent, start } = started(true, `agent ${seed}`);
         form(cluster.nodes);
         cluster.pass(4_000);
+        const leaving = own === "two" ? first : second;
+        const origin = {
+          ancestors: [identityOfName("one")],
+          founders: leaving.map(({ id }) => id),
+        };
+        for (const node of leaving) node.identity = origin;
         form(first, own, [other]);
         form(second, other, [own]);
         const agents = [agent, start(agent)];

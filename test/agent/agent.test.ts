@@ -1,5 +1,6 @@
 /** The agent's choice of nodes, in virtual time. The simulator's `--agents` covers its streams. */
 import * as assert from "uvu/assert";
+import { LATEST_REVISION } from "../../src/agent/frames.ts";
 import { AGENT_PATIENCE_MS } from "../../src/base/limits.ts";
 import { suite } from "../support/suite.ts";
 import type { FakeNode } from "./fake-nodes.ts";
@@ -26,8 +27,6 @@ function pauseOf({ cluster, agent, client }: ReturnType<typeof started>, frozenM
   cluster.pass(Math.max(0, frozenMs - ms) + 200);
   return ms;
 }
-
-const kinds = ({ log }: VirtualAgent): string[] => log.map(({ kind }) => kind);
 
 suite("agent: moving", (test) => {
   test("agents spread over the nodes, and return gradually to a restarted one", () => {
@@ -175,7 +174,7 @@ suite("agent: moving", (test) => {
 
   test("an election causes no move to a new link, whose node has only begun to wait", () => {
     for (let phaseMs = 0; phaseMs < 50; phaseMs += 5) {
-      const { cluster, agent, client } = started((node) => (node.hasHeartbeats = true), 4);
+      const { cluster, agent, client } = started(undefined, 4);
       const { node } = agent;
       const spare = cluster.nodes.find(({ isConnected }) => !isConnected);
       client.send("SUBSCRIBE");
@@ -256,7 +255,7 @@ suite("agent: moving", (test) => {
   });
 });
 
-suite("agent: clusters without an identity", (test) => {
+suite("agent: unusable nodes", (test) => {
   test("a node of another cluster is never used, even if all others fail", () => {
     const { cluster, agent, client } = started((node, index) => void (node.isUp = index > 0));
     const foreign = cluster.node("node0");
@@ -272,219 +271,30 @@ suite("agent: clusters without an identity", (test) => {
     assert.equal([foreign.opened, client.received, agent.core.isReady], [[], "a", false]);
   });
 
-  test("a node of an older release is not used once the cluster has had receipts", () => {
-    const { cluster, agent } = started((node, index) => void (node.isOlderRelease = index === 0));
-    for (const node of cluster.nodes.slice(1)) node.kill();
-    cluster.pass(10);
-    const client = agent.connect("b");
-    cluster.pass(10_000);
-
-    assert.equal([cluster.node("node0").relayed, client.isClosed], ["", true]);
-  });
-
-  test("[S8] [S10] the next node learns which commands a node of an earlier revision may have started", () => {
-    for (const { from, to, expected } of [
-      { from: 1, to: 3, expected: [2, 2] },
-      { from: 2, to: 3, expected: [0, 2] },
-      { from: 3, to: 3, expected: [0, 0] },
-      { from: 3, to: 2, expected: [0, undefined] },
-    ]) {
-      const cluster = new FakeCluster(2);
-      const [first, second] = [cluster.node("node0"), cluster.node("node1")];
-      [first.hasHeartbeats, second.hasHeartbeats, second.isUp] = [from > 1, true, false];
-      [first.revision, second.revision] = [from, to];
-      const client = new VirtualAgent(cluster).connect("a");
-      cluster.pass(200);
-      second.isUp = true;
-      first.freeze(4_000);
-      client.send("b");
-      cluster.pass(3_000);
-
-      const [{ resentThrough, history } = {}] = second.opened;
-      assert.is(resentThrough, 2);
-      assert.equal([history?.tiedThrough, history?.noBarrierThrough], expected);
-    }
-  });
-
-  test("a restored cluster gets new connections, but nothing is resent to it", () => {
-    const { cluster, agent, client } = started();
-    const [survivor, ...restored] = cluster.nodes;
-    survivor?.become({ state: "unready" });
-    cluster.pass(1_500);
-    for (const node of restored) {
-      node.kill();
-      node.become({ cluster: "two" });
-      node.opened.length = 0;
-      node.isUp = true;
-    }
-    cluster.pass(10_000);
-    assert.not(kinds(agent).includes("cluster-changed"));
-
-    survivor?.kill();
-    cluster.pass(AGENT_PATIENCE_MS + 1_500);
-    const fresh = agent.connect("b");
-    cluster.pass(10);
-    assert.equal([client.isClosed, fresh.received], [true, "b"]);
-    assert.equal(
-      restored.flatMap(({ opened }) => opened.map(({ restart }) => restart)),
-      [0],
-    );
-  });
-
-  test("after a split, the agent stays with its cluster if it lists one of its nodes", () => {
-    const { cluster, agent, client } = started();
-    const leaving = agent.node;
-    leaving.become({ cluster: "two" });
-    cluster.pass(1_500);
-    client.send("b");
-    cluster.pass(10_000);
-
-    assert.is.not(agent.node, leaving);
-    assert.equal([client.received, leaving.opened.length], ["ab", 1]);
-  });
-
-  /** Splits off the nodes to which the agent has links, and `further` others. */
-  function splitOffLinked(size: number, further: number) {
-    const { cluster, agent } = started(undefined, size);
-    cluster.pass(1_000);
-    const staying = cluster.nodes.filter(({ isConnected }) => !isConnected).slice(further);
-    for (const node of cluster.nodes) if (!staying.includes(node)) node.become({ cluster: "two" });
-    return { cluster, agent, staying };
-  }
-
-  test("a split that takes all linked nodes does not take an agent that lists others", () => {
-    const { cluster, agent, staying } = splitOffLinked(9, 3);
-    cluster.pass(3 * AGENT_PATIENCE_MS);
-    assert.ok(staying.includes(agent.node));
-
-    for (const node of staying) node.kill();
-    cluster.pass(3 * AGENT_PATIENCE_MS);
-    assert.not(kinds(agent).includes("cluster-changed"));
-  });
-
-  test("an agent does not follow a split while half of its addresses are unreachable", () => {
-    const { cluster, agent, staying } = splitOffLinked(6, 0);
-    for (const node of staying) node.kill();
-    cluster.pass(3 * AGENT_PATIENCE_MS);
-
-    assert.not(kinds(agent).includes("cluster-changed"));
-  });
-
-  test("an agent that has missed a split does not join the other half during an outage", () => {
-    const { cluster, agent } = started(undefined, 6);
-    cluster.pass(1_000);
-    const staying = cluster.nodes.filter(({ isConnected }) => isConnected);
-    for (const node of cluster.nodes) {
-      if (staying.includes(node)) node.kill();
-      else node.become({ cluster: "two" });
-    }
-    cluster.pass(3 * AGENT_PATIENCE_MS);
-
-    assert.not(kinds(agent).includes("cluster-changed"));
-  });
-
-  test("the agent follows a slow split of its nodes while one of them is down", () => {
-    const { cluster, agent } = started();
-    cluster.nodes[0]?.kill();
-    for (const node of cluster.nodes.slice(1)) {
-      node.become({ cluster: "two" });
-      cluster.pass(AGENT_PATIENCE_MS + 3_000);
-    }
-
-    assert.ok(kinds(agent).includes("cluster-changed"));
-  });
-
-  test("the agent follows a split that takes all its nodes while one of them is down", () => {
-    const { cluster, agent } = splitOffLinked(3, 0);
-    cluster.nodes[0]?.kill();
-    cluster.pass(AGENT_PATIENCE_MS + 3_000);
-
-    assert.ok(kinds(agent).includes("cluster-changed"));
-  });
-
-  test("the agent follows a split that takes all its nodes, and closes its connections", () => {
-    const { cluster, agent, client } = started();
-    for (const node of cluster.nodes) {
-      node.become({ cluster: "two" });
-      cluster.pass(1_500);
-    }
-    const fresh = agent.connect("b");
-    cluster.pass(500);
-
-    assert.equal([client.isClosed, fresh.received], [true, "b"]);
-    assert.is(kinds(agent).filter((kind) => kind === "cluster-changed").length, 1);
-  });
-});
-
-suite("agent: relaying", (test) => {
-  const withoutReceipts = (node: FakeNode): void => node.become({ hasReceipts: false });
-  const older = (node: FakeNode): void => void (node.isOlderRelease = true);
-  const relayed = ({ nodes }: FakeCluster): string => nodes.map((node) => node.relayed).join("");
-
-  for (const [title, prepare] of Object.entries({
-    "below the feature level": withoutReceipts,
-    "of an older release": older,
-  })) {
-    test(`a connection to a node ${title} is relayed, and never resent`, () => {
-      const { cluster, agent, client } = started(prepare);
-      assert.equal([client.received, kinds(agent), agent.core.isReady], ["a", ["relaying"], true]);
-
-      cluster.nodes.find((node) => node.relayed !== "")?.kill();
-      client.send("b");
-      cluster.pass(100);
-      const next = agent.connect("c");
-      cluster.pass(2_000);
-      assert.equal(
-        [client.isClosed, next.received, [...relayed(cluster)].sort()],
-        [true, "c", ["a", "c"]],
+  for (const [title, prepare, problem] of [
+    ["a server without links", { revision: 0 }, "upgrade the nodes before the agents"],
+    ["a node that names no revision", { revision: 1 }, "upgrade the nodes before the agents"],
+    ["a node of an earlier revision", { revision: 3 }, "upgrade the nodes before the agents"],
+    ["a cluster without an identity", { identity: { identity: "" } }, "finish their upgrade"],
+  ] as const) {
+    test(`${title} is reported once, rarely dialled, and used after its upgrade`, () => {
+      const { cluster, agent, client } = started((node) => Object.assign(node, prepare), 2);
+      cluster.pass(60_000);
+      const problems = agent.log.flatMap((event) =>
+        event.kind === "unusable" ? event.problem : [],
       );
-    });
+      assert.equal(
+        problems.map((text) => text.includes(problem)),
+        [true, true],
+      );
+      assert.ok(cluster.nodes.every(({ dials, opened }) => dials < 30 && opened.length === 0));
+      assert.equal([client.isClosed, agent.core.isReady], [true, false]);
 
-    for (const isUpgraded of [false, true]) {
-      test(`a relay to a node ${title} survives a delay but not a freeze, ${isUpgraded ? "after" : "before"} the upgrade`, () => {
-        const { cluster, client } = started(prepare, 5);
-        const used = cluster.nodes.find((node) => node.relayed !== "");
-        for (const node of isUpgraded ? cluster.nodes : []) {
-          node.isOlderRelease = false;
-          node.become({ hasReceipts: true });
-        }
-        cluster.pass(20_000);
-        for (const node of cluster.nodes) node.freeze(node === used ? 3_000 : 12_000);
-        cluster.pass(15_000);
-        assert.not(client.isClosed);
-
-        used?.freeze(60_000);
-        cluster.pass(AGENT_PATIENCE_MS + 3_000);
-        assert.ok(client.isClosed);
-      });
-    }
-
-    test(`a relay to a node ${title} sends nothing before the agent's login has succeeded`, () => {
-      const { cluster, agent } = started(prepare);
-      agent.login = { user: "ann", password: "secret" };
-      const accepted = agent.connect("first");
-      cluster.pass(10);
-      agent.login = { user: "ann", password: "wrong" };
-      const refused = agent.connect("second");
-      cluster.pass(10);
-
-      assert.equal([accepted.received, accepted.isClosed], ["first", false]);
-      assert.equal([refused.received, refused.isClosed], ["-WRONGPASS invalid password\r\n", true]);
-      assert.match(relayed(cluster), /secret\r\nfirst.*wrong\r\n$/s);
-    });
-
-    test(`new connections become streams once the nodes ${title} are upgraded`, () => {
-      const { cluster, agent, client } = started(prepare);
-      for (const node of cluster.nodes) {
-        node.isOlderRelease = false;
-        node.become({ hasReceipts: true });
-      }
+      for (const node of cluster.nodes) [node.revision, node.identity] = [LATEST_REVISION, {}];
       cluster.pass(10_000);
       const next = agent.connect("b");
-      client.send("c");
       cluster.pass(10);
-
-      assert.equal([next.received, agent.node.opened.length, relayed(cluster)], ["b", 1, "ac"]);
+      assert.is(next.received, "b");
     });
   }
 });
@@ -530,16 +340,5 @@ suite("agent: stopping", (test) => {
     cluster.pass(AGENT_PATIENCE_MS + 100);
 
     assert.equal([stops, client.isClosed], [1, true]);
-  });
-
-  test("a relayed connection gets its replies before the agent stops", () => {
-    const { cluster, agent, client } = started((node) => void (node.isOlderRelease = true));
-    let stops = 0;
-    client.send("b");
-    cluster.pass(0.1);
-    agent.core.stop(() => (stops += 1));
-    cluster.pass(10);
-
-    assert.equal([stops, client.received, client.isClosed], [1, "ab", true]);
   });
 });

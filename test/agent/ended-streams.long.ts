@@ -1,6 +1,5 @@
 /** Connections that end while they wait, with real agents and nodes in virtual time. */
 import * as assert from "uvu/assert";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { AppConnection, Result } from "../sim/agents/connection.ts";
 import { suite } from "../support/suite.ts";
 import { NODES, SimFleet } from "./sim-fleet.ts";
@@ -106,26 +105,5 @@ suite("the waits of ended connections", (test) => {
     admin("DEL k");
     fleet.pass(100);
     assert.ok(Array.isArray(results[0]), JSON.stringify(results));
-  });
-
-  test("a resent wait continues on a node that has yet to learn the feature level", () => {
-    const { fleet, agent, admin, connection } = start();
-    const results = send(fleet, connection, "BLPOP jobs 0");
-    // After a restart, a node knows only the level of its checkpoint until it has caught up.
-    const lagging = { level: FEATURES.namedWaits - 1, lockVersion: 0 };
-    const summaries = NODES.map((node) => fleet.core(node).group(0).summary);
-    for (const [name, value] of Object.entries(lagging)) {
-      for (const summary of summaries)
-        Object.defineProperty(summary, name, { value, configurable: true });
-    }
-    fleet.wires.reset(agent.node);
-    fleet.pass(500);
-    for (const name of Object.keys(lagging))
-      for (const summary of summaries) Reflect.deleteProperty(summary, name);
-    fleet.pass(500);
-    admin("RPUSH jobs x");
-    fleet.pass(100);
-
-    assert.equal(results, [["jobs", "x"]]);
   });
 });

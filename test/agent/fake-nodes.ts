@@ -16,14 +16,12 @@ import {
   LATEST_REVISION,
   LINK_ACCEPTED,
   LINK_REQUEST,
-  REVISIONS,
   writeFrame,
 } from "../../src/agent/frames.ts";
 import type { AgentEvent, Pipe, PipeEvents } from "../../src/agent/ports.ts";
 import { present } from "../../src/base/assert.ts";
 import { ByteWriter } from "../../src/base/bytes.ts";
 import type { ClusterIdentity } from "../../src/base/cluster-identity.ts";
-import { withoutIdentity } from "../../src/base/cluster-identity.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { EventQueue } from "../sim/event-queue.ts";
 import { NodeClock } from "../sim/host/node-clock.ts";
@@ -36,21 +34,21 @@ const ignore = (): void => undefined;
 
 const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString("latin1");
 
+export const identityOfName = (name: string): string =>
+  Buffer.from(name).toString("hex").padEnd(32, "0");
+
 export class FakeNode {
   readonly id: number;
   readonly address: string;
   readonly process: SimProcess;
-  status: Pick<StatusFrame, "cluster" | "state" | "hasReceipts" | "stalledMs"> = {
-    ...{ cluster: "one", state: "ready", hasReceipts: true, stalledMs: 0 },
+  status: Pick<StatusFrame, "cluster" | "state" | "stalledMs"> = {
+    ...{ cluster: "one", state: "ready", stalledMs: 0 },
   };
-  /** Only a node with heartbeats, at revision 4, names it. */
-  identity: Omit<ClusterIdentity, "name"> = withoutIdentity("");
+  /** By default, each name has its own identity, and the cluster has no predecessors. */
+  identity: Partial<Omit<ClusterIdentity, "name">> = {};
   roundTripMs = 0.4;
-  isOlderRelease = false;
   isUp = true;
-  /** False for a node before 0.13.0. Set it before the agent starts. */
-  hasHeartbeats = false;
-  /** Only a node with heartbeats names its revision. */
+  /** 0 for a server without links, and 1 for a node that names no revision. */
   revision = LATEST_REVISION;
   /** True while the frames of agents are lost. */
   isDeaf = false;
@@ -61,8 +59,6 @@ export class FakeNode {
   newIp: string | null = null;
   /** The number of further streams that it accepts. */
   room = Infinity;
-  /** What has arrived outside of links. */
-  relayed = "";
   #list: NodeFrame | null = null;
   readonly #followers: ((frame: NodeFrame) => void)[] = [];
   readonly #senders: ((frame: NodeFrame) => void)[] = [];
@@ -83,6 +79,12 @@ export class FakeNode {
 
   get isConnected(): boolean {
     return this.#open.size > 0;
+  }
+
+  get cluster(): ClusterIdentity {
+    const name = this.status.cluster;
+    const identity = identityOfName(name);
+    return { name, identity, replaces: [], ancestors: [], founders: [], ...this.identity };
   }
 
   become(status: Partial<FakeNode["status"]>): void {
@@ -144,9 +146,9 @@ export class FakeNode {
     };
     const reply = (bytes: Uint8Array): void => down(() => events.data(bytes));
     let received = (bytes: Uint8Array): void => {
-      const text = textOf(bytes);
-      if (text === LINK_REQUEST && !this.isOlderRelease) received = this.#link(reply);
-      else reply(Buffer.from(this.#plainReply(text), "latin1"));
+      if (textOf(bytes) === LINK_REQUEST && this.revision > 0)
+        received = this.#link(reply, () => isOpen);
+      else reply(Buffer.from("-ERR unknown subcommand 'LINK'\r\n"));
     };
     this.#resets.add(reset);
     this.#open.add(events);
@@ -158,21 +160,11 @@ export class FakeNode {
     };
   }
 
-  #plainReply(text: string): string {
-    if (text === LINK_REQUEST) return "-ERR unknown subcommand 'LINK'\r\n";
-    this.relayed += text;
-    if (!text.includes("AUTH")) return text;
-    return text.includes("secret") ? "+OK\r\n" : "-WRONGPASS invalid password\r\n";
-  }
-
-  #link(reply: (bytes: Uint8Array) => void): (bytes: Uint8Array) => void {
+  #link(reply: (bytes: Uint8Array) => void, isOpen: () => boolean): (bytes: Uint8Array) => void {
     const splitter = new FrameSplitter(AGENT_FRAME_BYTES_MAX);
     const offsets = new Map<number, number>();
     let [namesCluster, named] = [false, ""];
-    const cluster = (): NodeFrame => ({
-      kind: "cluster",
-      cluster: { ...this.identity, name: this.status.cluster },
-    });
+    const cluster = (): NodeFrame => ({ kind: "cluster", cluster: this.cluster });
     const send = (frame: NodeFrame): void => {
       const writer = new ByteWriter();
       const isStatus = namesCluster && ["status", "heartbeat"].includes(frame.kind);
@@ -185,6 +177,7 @@ export class FakeNode {
       isReply,
       node: this.id,
       stamp: 0,
+      hasIdentity: this.cluster.identity !== "",
       ...this.status,
     });
     const report = (isReply = true): void => send(status(isReply));
@@ -193,11 +186,12 @@ export class FakeNode {
     reply(Buffer.from(LINK_ACCEPTED));
     let isWatched = false;
     const beat = (atMs: number): void => {
-      if (isWatched || atMs % HEARTBEAT_MS.other === 0)
+      if (namesCluster && (isWatched || atMs % HEARTBEAT_MS.other === 0))
         send({ kind: "heartbeat", status: status(false) });
-      this.process.post(HEARTBEAT_MS.watched * 1000, () => beat(atMs + HEARTBEAT_MS.watched));
+      if (isOpen())
+        this.process.post(HEARTBEAT_MS.watched * 1000, () => beat(atMs + HEARTBEAT_MS.watched));
     };
-    if (this.hasHeartbeats) {
+    if (this.revision > 1) {
       send({ kind: "revision", latest: this.revision });
       beat(HEARTBEAT_MS.watched);
     }
@@ -209,8 +203,8 @@ export class FakeNode {
         this.frames.push(frame);
         if (frame.kind === "probe") report();
         else if (frame.kind === "revision") {
-          namesCluster = this.revision >= REVISIONS.v0_14;
-          if (namesCluster) report();
+          namesCluster = true;
+          report();
         } else if (frame.kind === "watch") ({ isWatched } = frame);
         else if (frame.kind === "follow") {
           this.#followers.push(send);

@@ -27,6 +27,10 @@ const ascending = fc.tuple(number, number, number).map((all) => all.sort((a, b) 
 const kind = <const Kind>(name: Kind) => fc.constant(name);
 const credit = fc.record({ kind: kind("credit"), handle: number.map((n) => n + 1), bytes: number });
 const tie = fc.record({ kind: kind("tie"), handle: number, offset: number });
+const history = fc.record(
+  { tiedThrough: number, waitedMs: number, attempt: number },
+  { noNullPrototype: true },
+);
 const revision = fc.record({ kind: kind("revision"), latest: number });
 
 const agentFrame: fc.Arbitrary<AgentFrame> = fc.oneof(
@@ -57,15 +61,13 @@ const agentFrame: fc.Arbitrary<AgentFrame> = fc.oneof(
       login: fc.option(fc.record({ user: textOf(), password: textOf() })),
       ...{ state: bytes, cursor: bytes, restart: fc.constant(restart) },
       ...{ answered: fc.constant(answered), resentThrough: fc.constant(resentThrough) },
+      history,
     }),
   ),
   fc.record({
     ...{ kind: kind("open"), handle: number, id: textOf(16), port: kind(0), login: kind(null) },
     ...{ state: bytes, cursor: bytes, restart: kind(0), answered: kind(0), resentThrough: number },
-    history: fc.record(
-      { tiedThrough: number, waitedMs: number, attempt: number, noBarrierThrough: number },
-      { noNullPrototype: true },
-    ),
+    history,
     mayOverflow: kind(true),
   }),
 );
@@ -100,7 +102,7 @@ const nodeFrame: fc.Arbitrary<NodeFrame> = fc.oneof(
   }),
   fc.record({
     ...{ kind: kind("status"), isReply: fc.boolean(), node: fc.nat(255), cluster: textOf() },
-    ...{ state: fc.constantFrom(...NODE_STATES), hasReceipts: fc.boolean() },
+    ...{ state: fc.constantFrom(...NODE_STATES), hasIdentity: fc.boolean() },
     ...{ stamp: number, stalledMs: number },
   }),
   ascending.chain(([restart, answered]) =>
@@ -158,8 +160,13 @@ suite("link frames", (test) => {
         const whole = split(input, []);
         assert.equal(split(input, at), whole);
         for (const body of whole.bodies) {
-          for (const frame of [decodeAgentFrame(body), decodeNodeFrame(body)])
-            if (frame !== null) assert.equal(encode([frame]).subarray(4), body);
+          for (const frame of [decodeAgentFrame(body), decodeNodeFrame(body)]) {
+            if (frame === null) continue;
+            const again = encode([frame]).subarray(4);
+            // Two fields of an `open` frame are decoded as one.
+            if (frame.kind === "open") assert.equal(decodeAgentFrame(again), frame);
+            else assert.equal(again, body);
+          }
           decodeState(body);
           MessageCursor.decode(body);
         }
@@ -181,12 +188,23 @@ suite("link frames", (test) => {
     }
   });
 
+  test("[S8] the resent commands that an agent of 0.14.0 reports without a barrier count as started", () => {
+    const open = "0101103031323334353637383961626364656600000000020304000607";
+    const started = ["00", "04", "09"].map((offset) => {
+      const frame = decodeAgentFrame(Buffer.from(open + offset, "hex"));
+      return frame?.kind === "open" && frame.history.tiedThrough;
+    });
+
+    assert.equal(started, [0, 4, 4]);
+  });
+
   test("the encoding is pinned, because agents and nodes of different releases meet", () => {
     const [a, b] = [Uint8Array.of(0xaa), Uint8Array.of(0xbb)];
     const frames: (AgentFrame | NodeFrame)[] = [
       {
         ...{ kind: "open", handle: 1, id: "0123456789abcdef", port: 300, state: a, cursor: b },
         ...{ login: { user: "u", password: "p" }, restart: 2, answered: 3, resentThrough: 4 },
+        ...{ history: { tiedThrough: 5, waitedMs: 6, attempt: 7 }, mayOverflow: true },
       },
       { kind: "data", handle: 1, stamp: 5, answered: 3, bytes: a },
       { kind: "credit", handle: 1, bytes: 6 },
@@ -214,13 +232,13 @@ suite("link frames", (test) => {
       { kind: "close", handle: 1, reason: "refused", error: "e" },
       {
         ...{ kind: "status", isReply: true, node: 2, cluster: "c", state: "unready" },
-        ...{ hasReceipts: true, stamp: 7, stalledMs: 8 },
+        ...{ hasIdentity: true, stamp: 7, stalledMs: 8 },
       },
     ];
     assert.equal(
       frames.map((frame) => Buffer.from(encode([frame]).subarray(4)).toString("hex")),
       [
-        "01011030313233343536373839616263646566ac02010175017001aa01bb020304",
+        "01011030313233343536373839616263646566ac02010175017001aa01bb0203040506070001",
         "02010503aa",
         "030106",
         "030002",

@@ -15,7 +15,6 @@ function form(
   more: Partial<ClusterIdentity> = {},
 ): void {
   for (const node of nodes) {
-    node.hasHeartbeats = true;
     node.become({ cluster: more.name ?? "one" });
     node.identity = { identity, replaces: [], ancestors: [], founders: [], ...more };
   }
@@ -32,7 +31,7 @@ function scene(...identities: readonly string[]) {
   const used = (agent: VirtualAgent): string | null => {
     const client = agent.connect("new");
     cluster.pass(6_000);
-    return client.received === "new" ? agent.node.identity.identity : null;
+    return client.received === "new" ? agent.node.cluster.identity : null;
   };
   return { cluster, nodes, start, used };
 }
@@ -65,11 +64,10 @@ suite("agent: the first cluster", (test) => {
     }
   });
 
-  test("a minority of the addresses is reported, and used only if it is configured or has no identity", () => {
+  test("a minority of the addresses is reported, and used only if it is configured", () => {
     for (const [identity, configured, expected] of [
       [A, "", null],
       [A, A, A],
-      ["", "", ""],
     ] as const) {
       const { nodes, start, used } = scene(identity, identity, identity);
       for (const node of nodes.slice(1)) node.kill();
@@ -123,22 +121,15 @@ suite("agent: the first cluster", (test) => {
     assert.is(used(agent), A);
   });
 
-  test("an upgrade gives the agent its identity, and closes and moves nothing", () => {
-    const { cluster, nodes, start, used } = scene("", "", "", B);
-    const agent = start();
-    cluster.pass(3_000);
-    const client = agent.connect("SUBSCRIBE");
-    cluster.pass(100);
-    for (const node of nodes.slice(0, 3)) {
-      form([node], A);
-      cluster.pass(2_000);
-    }
-    assert.equal([client.isClosed, nodes.flatMap(({ opened }) => opened).length], [false, 1]);
-    assert.is(knownBy(agent)?.identity, A);
+  test("a stored file without an identity leads to the identity that most addresses give to its name", () => {
+    const { nodes, start, used } = scene(A, A, B, C, C, C);
+    form(nodes.slice(3), C, { name: "two" });
+    const addresses = nodes.map(({ address }) => address);
+    const known = { cluster: "one", configured: addresses, nodes: addresses.slice(0, 3) };
+    for (const node of nodes.slice(2, 3)) node.freeze(100);
+    const agent = start({ known, followsNodes: true });
 
-    form(nodes.slice(0, 3), "");
-    for (const node of nodes.slice(0, 3)) [node.kill(), (node.isUp = true)];
-    assert.is(used(agent), null);
+    assert.equal([used(agent), knownBy(agent)?.identity], [A, A]);
   });
 });
 
@@ -168,39 +159,6 @@ suite("agent: changing clusters", (test) => {
       cluster.pass(60_000);
 
       assert.equal([used(agent), nodes.flatMap(({ opened }) => opened)], [null, []]);
-    }
-  });
-
-  test("a cluster without an identity takes over after five seconds, and only if the agent knows no identity", () => {
-    for (const [own, configured, expected] of [
-      ["", "", 1],
-      ["", A, 0],
-      [A, "", 0],
-    ] as const) {
-      const { cluster, nodes, start } = scene(own, own, own);
-      const agent = start();
-      agent.connect("SUBSCRIBE");
-      cluster.pass(3_000);
-      const addresses = nodes.map(({ address }) => address);
-      agent.core.configure(addresses, false, configured);
-      replace(nodes, "", { name: "two" });
-      cluster.pass(4_500);
-      assert.is(changes(agent), 0);
-
-      cluster.pass(20_000);
-      assert.is(changes(agent), expected);
-    }
-  });
-
-  test("an agent without an identity follows a restore that names its cluster, but no drill", () => {
-    for (const replaces of [["one"], []]) {
-      const { cluster, nodes, start, used } = scene("", "", "");
-      const agent = start();
-      cluster.pass(3_000);
-      replace(nodes, B, { name: "two", replaces });
-      cluster.pass(10_000);
-
-      assert.is(used(agent), replaces.length > 0 ? B : null);
     }
   });
 

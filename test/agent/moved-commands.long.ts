@@ -1,7 +1,6 @@
 /** Tests how a move affects commands without receipts, client-side caching and timeouts, in virtual time. */
 import * as assert from "uvu/assert";
 import type { StreamHistory } from "../../src/agent/frames.ts";
-import { LATEST_REVISION } from "../../src/agent/frames.ts";
 import { AGENT_PATIENCE_MS } from "../../src/base/limits.ts";
 import { CALL } from "../sim/script-engine.ts";
 import { suite } from "../support/suite.ts";
@@ -21,12 +20,11 @@ function resend(
   const data = link.data(...commands);
   const id = String(node.events.nowUs).padEnd(16, ".");
   link.send(
-    { kind: "revision", latest: LATEST_REVISION },
     {
       ...OPEN,
       id,
       resentThrough: data.bytes.length,
-      history: { tiedThrough: 0, waitedMs: 0, attempt: 1, noBarrierThrough: 0, ...history },
+      history: { tiedThrough: 0, waitedMs: 0, attempt: 1, ...history },
     },
     { ...data, stamp: data.stamp - ageMs },
   );
@@ -112,26 +110,11 @@ suite("commands on a moved stream", (test) => {
     }
   });
 
-  test("[S1] a rejected login closes the connection if a node of an older release has had the commands behind it", () => {
+  test("[S1] a rejected login closes the connection if the commands behind it may have started without a name", () => {
     const link = resend(new TestNode(), ["AUTH ann wrong", "INCR k"], { tiedThrough: 100 });
 
     assert.match(link.text, /^-WRONGPASS.*\r\n$/);
     assert.ok(link.isStreamClosed);
-  });
-
-  test("[S1] commands stay resent behind a login that a node of revision 2 may have passed", () => {
-    // An agent of revision 2 cannot tell.
-    for (const history of [{ noBarrierThrough: 100 }, { noBarrierThrough: undefined }]) {
-      const node = new TestNode();
-      const accepted = resend(node, ["AUTH default any", "INCR k"], history);
-      const rejected = resend(node, ["AUTH ann wrong", "INCR k"], history);
-      const exec = resend(node, ["MULTI", "CONFIG SET timeout 77", "EXEC"], history);
-
-      assert.is(accepted.text, "+OK\r\n:1\r\n");
-      assert.not.ok(accepted.outputs.some(({ endsWait }) => endsWait));
-      assert.ok(rejected.isStreamClosed);
-      assert.match(exec.text, /-UNKNOWN.*\r\n$/);
-    }
   });
 
   test("[S1] the resent commands behind a rejected MULTI return UNKNOWN, and the connection continues", () => {
@@ -176,13 +159,6 @@ suite("commands on a moved stream", (test) => {
     }
   });
 
-  test("[S10] the barrier follows a login that was the last command on a node of revision 2", () => {
-    const link = resend(new TestNode(), ["AUTH ann wrong"], { noBarrierThrough: undefined });
-    link.send(link.data("INCR k"));
-
-    assert.match(link.text, /^-WRONGPASS.*\r\n$/);
-  });
-
   test("[S10] a client can write a long pipeline behind the barrier before it reads a reply", () => {
     const node = new TestNode();
     node.run(`SET v ${"x".repeat(25_000)}`);
@@ -214,12 +190,9 @@ suite("commands on a moved stream", (test) => {
       const first = node.run("HELLO 3", "SUBSCRIBE c");
       const link = new TestLink(node);
       const data = link.data(redirect, "INCR k");
-      const history = { tiedThrough: 0, waitedMs: 0, attempt: 1, noBarrierThrough: 0 };
+      const history = { tiedThrough: 0, waitedMs: 0, attempt: 1 };
       node.run("ACL SETUSER default -select -multi");
-      link.send(
-        { kind: "revision", latest: LATEST_REVISION },
-        { ...first.resumed(data.bytes.length), history },
-      );
+      link.send({ ...first.resumed(data.bytes.length), history });
       for (let count = 0; count < messages; count += 1) node.run(`PUBLISH c ${"x".repeat(25_000)}`);
       link.send(data);
       assert.not.match(link.text, "NOPERM", "the output is full");

@@ -1,7 +1,6 @@
 /** Waits on a stream that changes its link, in virtual time. */
 import * as assert from "uvu/assert";
 import type { AgentFrame } from "../../src/agent/frames.ts";
-import { LATEST_REVISION } from "../../src/agent/frames.ts";
 import { RECEIPT_KEPT_MS, WAIT_MOVE_GRACE_MS } from "../../src/base/limits.ts";
 import { suite } from "../support/suite.ts";
 import { OPEN, TestLink, TestNode } from "./test-node.ts";
@@ -10,13 +9,11 @@ const ACQUIRE = "LOCK.ACQUIRE k me 100000 WAIT 100000";
 const POPPED = "*2\r\n$1\r\nl\r\n$1\r\nx\r\n";
 const LEAVE = { kind: "leave", handle: 1 } as const;
 const END = { kind: "end", handle: 1 } as const;
-const REVISION = { kind: "revision", latest: LATEST_REVISION } as const;
 
 const historyOf = (attempt: number, waitedMs = 0) => ({
   tiedThrough: 0,
   waitedMs,
   attempt,
-  noBarrierThrough: 0,
 });
 
 const stampOf = (node: TestNode): number => new TestLink(node).data().stamp;
@@ -31,7 +28,7 @@ function copiesOf(node: TestNode, ...commands: readonly string[]) {
     const resentThrough = attempt === 0 ? 0 : data.bytes.length;
     const history = historyOf(attempt, Math.floor(node.events.nowMs - sinceMs));
     attempt += 1;
-    link.send(REVISION, { ...OPEN, resentThrough, history }, data, ...frames);
+    link.send({ ...OPEN, resentThrough, history }, data, ...frames);
     return link;
   };
 }
@@ -182,7 +179,7 @@ suite("waits on a moved stream", (test) => {
         node.run("ACL SETUSER ann on >secret ~* +@all");
         const own = copiesOf(node, shared, exclusive)();
         const link = isOwn ? own : new TestLink(node);
-        if (!isOwn) link.send(REVISION, { ...OPEN, id: "x".repeat(16), history: historyOf(0) });
+        if (!isOwn) link.send({ ...OPEN, id: "x".repeat(16), history: historyOf(0) });
         link.send(link.data(...commands));
         link.confirm();
 
@@ -238,7 +235,7 @@ suite("waits on a moved stream", (test) => {
     const [first, second] = [copiesOf(node, "HELLO 3", ACQUIRE)(), new TestLink(node)];
     first.confirm();
     first.send(LEAVE);
-    second.send(REVISION, { ...first.resumed(), history: historyOf(1) });
+    second.send({ ...first.resumed(), history: historyOf(1) });
     node.run("LOCK.BREAK k");
 
     assert.ok(first.outputs.at(-1)?.isListening);

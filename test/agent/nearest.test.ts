@@ -8,8 +8,7 @@ import { FakeCluster, VirtualAgent } from "./fake-nodes.ts";
 /** Starts agents whose applications connect at once. `node0` is at the first distance. */
 function started(roundTripsMs: readonly number[], count = 6) {
   const cluster = new FakeCluster(roundTripsMs.length);
-  for (const [index, node] of cluster.nodes.entries())
-    Object.assign(node, { hasHeartbeats: true, roundTripMs: roundTripsMs[index] });
+  for (const [index, node] of cluster.nodes.entries()) node.roundTripMs = roundTripsMs[index] ?? 0;
   const agents = Array.from({ length: count }, (_, at) => new VirtualAgent(cluster, `agent ${at}`));
   const clients = agents.map((agent) => agent.connect("a"));
   const used = (): number[] => [...new Set(agents.map(({ node }) => node.id - 1))].sort();

@@ -37,6 +37,23 @@ const FUZZED_COMMANDS = [
 ];
 
 suite("streams on a simulated node", (test) => {
+  test("an agent of an earlier revision finds the node unready, keeps its link, and gets an error for each stream", () => {
+    const node = new TestNode();
+    for (const revision of [null, 2, 3]) {
+      const link = new TestLink(node, node.frontEnd, revision);
+      link.send({ kind: "probe", isUrgent: false }, OPEN, link.data("INCR k"));
+      node.pass(3_000);
+
+      assert.equal(
+        link.frames.map((frame) => (frame.kind === "status" ? frame.state : frame.kind)),
+        ["revision", "unready", "unready", "close"],
+      );
+      assert.match(JSON.stringify(link.frames.at(-1)), "upgrade it to 0.14.0 or later");
+      assert.not.ok(link.socket.destroyed);
+    }
+    assert.is(node.run("EXISTS k").text, ":0\r\n");
+  });
+
   test("a protocol error as the first input of a resumed stream keeps its offsets", () => {
     const node = new TestNode();
     for (const restart of [5, 10]) {
@@ -73,7 +90,7 @@ suite("streams on a simulated node", (test) => {
     assert.is(third.text, "+OK\r\n+QUEUED\r\n*1\r\n$-1\r\n");
   });
 
-  test("the resent commands behind a login that now fails do not run as another user", () => {
+  test("[S10] the commands behind a resent login that now fails run on no node until the agent has its reply", () => {
     const node = new TestNode();
     node.run(ADD_ANN);
     const [first, second] = [new TestLink(node), new TestLink(node)];
@@ -83,8 +100,7 @@ suite("streams on a simulated node", (test) => {
     second.send({ ...OPEN, resentThrough: data.bytes.length }, data);
 
     assert.match(second.text, /^-WRONGPASS[^\n]*\n$/);
-    assert.ok(second.isStreamClosed);
-    assert.is(node.run("GET k").text, "$1\r\n1\r\n");
+    assert.is(node.run("EXISTS k").text, ":0\r\n");
   });
 
   test("every rejection of a resent write is UNKNOWN", () => {

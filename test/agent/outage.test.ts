@@ -6,7 +6,6 @@ import { FakeCluster, VirtualAgent } from "./fake-nodes.ts";
 
 function started() {
   const cluster = new FakeCluster();
-  for (const node of cluster.nodes) node.hasHeartbeats = true;
   const agent = new VirtualAgent(cluster);
   cluster.pass(300);
   const client = agent.connect("a");

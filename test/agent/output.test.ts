@@ -1,12 +1,7 @@
 /** The way of a stream's output from the node's outbox to the application. */
 import * as assert from "uvu/assert";
 import type { NodeFrame, OutFrame } from "../../src/agent/frames.ts";
-import {
-  PART_BYTES_MAX,
-  REVISIONS,
-  STATE_BYTES_MAX,
-  WINDOW_BYTES,
-} from "../../src/agent/frames.ts";
+import { PART_BYTES_MAX, STATE_BYTES_MAX, WINDOW_BYTES } from "../../src/agent/frames.ts";
 import { StreamOutput } from "../../src/agent/stream-output.ts";
 import { AGENT_OUTPUT_BYTES_MAX } from "../../src/base/limits.ts";
 import { StreamOutbox } from "../../src/server/streams/stream-outbox.ts";
@@ -17,13 +12,12 @@ const ignore = (): void => undefined;
 const LARGE = 1_000_000;
 
 /** `usedBytes` is the memory that the agent's other streams use. The application reads nothing until `read`. */
-function connected(revision: number, usedBytes = 0) {
+function connected(usedBytes = 0) {
   const inTransit: NodeFrame[] = [];
   const [sent, received]: [Uint8Array[], Uint8Array[]] = [[], []];
   const total = { bytes: usedBytes };
   let isReading = false;
   const link = {
-    revision,
     isCongested: false,
     send: (frame: NodeFrame) => void inTransit.push(frame),
   };
@@ -65,23 +59,21 @@ function connected(revision: number, usedBytes = 0) {
 }
 
 suite("agent: output", (test) => {
-  for (const revision of Object.values(REVISIONS)) {
-    test(`at revision ${revision}, output that the application does not read stays on the node`, () => {
-      const stream = connected(revision);
-      for (let count = 0; count < 1_000; count += 1) stream.send(1_024);
-      stream.send(LARGE);
-      stream.deliver();
+  test("output that the application does not read stays on the node", () => {
+    const stream = connected();
+    for (let count = 0; count < 1_000; count += 1) stream.send(1_024);
+    stream.send(LARGE);
+    stream.deliver();
 
-      assert.equal(
-        [stream.receivedBytes(), stream.outbox.excessBytes],
-        [WINDOW_BYTES, 1_024_000 + LARGE - WINDOW_BYTES],
-      );
-      stream.read();
-    });
-  }
+    assert.equal(
+      [stream.receivedBytes(), stream.outbox.excessBytes],
+      [WINDOW_BYTES, 1_024_000 + LARGE - WINDOW_BYTES],
+    );
+    stream.read();
+  });
 
   test("waiting replies share the latest state and cursor, which count as output", () => {
-    const stream = connected(REVISIONS.v0_11);
+    const stream = connected();
     stream.send(WINDOW_BYTES);
     const [state, cursor] = [new Uint8Array(STATE_BYTES_MAX).fill(1), Uint8Array.of(2)];
     for (let count = 0; count < 1_000; count += 1)
@@ -90,14 +82,15 @@ suite("agent: output", (test) => {
     stream.send(0, { answered: 7, isResumable: false });
     assert.is(stream.outbox.excessBytes, 1_001 * 35 + STATE_BYTES_MAX + 1);
 
+    stream.inTransit.length = 0;
     stream.outbox.credited(WINDOW_BYTES);
-    const [, frame, ...others] = stream.inTransit as OutFrame[];
+    const [frame, ...others] = stream.inTransit as OutFrame[];
     assert.ok(frame?.state === state && frame.cursor === cursor);
     assert.equal([frame.answered, frame.isResumable, others], [7, false, []]);
   });
 
   test("states do not pile up in a link that the agent does not read", () => {
-    const stream = connected(REVISIONS.v0_13);
+    const stream = connected();
     stream.link.isCongested = true;
     for (let count = 0; count < 100; count += 1) stream.send(5, { state: new Uint8Array(1_000) });
     assert.is(stream.inTransit.length, 0);
@@ -109,7 +102,7 @@ suite("agent: output", (test) => {
   });
 
   test("a large reply puts one window on the link, and a move leaves nothing of it behind", () => {
-    const stream = connected(REVISIONS.v0_13);
+    const stream = connected();
     stream.send(LARGE);
     assert.is(stream.inTransit.length, Math.ceil(WINDOW_BYTES / PART_BYTES_MAX));
 
@@ -122,7 +115,7 @@ suite("agent: output", (test) => {
   });
 
   test("an agent that is short of memory takes a large reply only as the application reads it", () => {
-    const stream = connected(REVISIONS.v0_13, AGENT_OUTPUT_BYTES_MAX);
+    const stream = connected(AGENT_OUTPUT_BYTES_MAX);
     stream.send(LARGE);
     stream.deliver();
 

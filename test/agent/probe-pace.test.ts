@@ -3,9 +3,8 @@ import * as assert from "uvu/assert";
 import { suite } from "../support/suite.ts";
 import { FakeCluster, VirtualAgent } from "./fake-nodes.ts";
 
-function subscribed(hasHeartbeats = true): { cluster: FakeCluster; agent: VirtualAgent } {
+function subscribed(): { cluster: FakeCluster; agent: VirtualAgent } {
   const cluster = new FakeCluster();
-  for (const node of cluster.nodes) node.hasHeartbeats = hasHeartbeats;
   const agent = new VirtualAgent(cluster);
   cluster.pass(1_130);
   agent.connect("SUBSCRIBE");
@@ -23,10 +22,6 @@ function framesPerSecond(cluster: FakeCluster): number {
 suite("agent/probe-pace", (test) => {
   test("an idle subscriber's agent probes each link once in ten seconds", () => {
     assert.is(framesPerSecond(subscribed().cluster), 0.3);
-  });
-
-  test("without heartbeats, only the subscriber's link is probed often", () => {
-    assert.ok(framesPerSecond(subscribed(false).cluster) <= 12);
   });
 
   test("probes become rare while all nodes stay slow", () => {

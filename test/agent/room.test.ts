@@ -4,10 +4,9 @@ import { suite } from "../support/suite.ts";
 import { FakeCluster, VirtualAgent } from "./fake-nodes.ts";
 
 /** The agent prefers the nodes in the order of `rooms`. */
-function started(rooms: readonly number[], revision = 4) {
+function started(rooms: readonly number[]) {
   const cluster = new FakeCluster(rooms.length);
-  for (const [index, node] of cluster.nodes.entries())
-    Object.assign(node, { hasHeartbeats: true, revision, roundTripMs: 2 ** (index + 1) });
+  for (const [index, node] of cluster.nodes.entries()) node.roundTripMs = 2 ** (index + 1);
   const agent = new VirtualAgent(cluster);
   cluster.pass(8_000);
   for (const [index, node] of cluster.nodes.entries()) node.room = rooms[index] ?? 0;
@@ -84,13 +83,5 @@ suite("agent: full nodes", (test) => {
     cluster.pass(20);
 
     assert.equal([client.isClosed, opened()], [true, [2, 1, 0]]);
-  });
-
-  test("a node of 0.13.0 gets no field that it does not know", () => {
-    const { cluster, agent, first } = started([1, 1], 3);
-    agent.connect("a");
-    cluster.pass(20);
-
-    assert.equal([first.opened.length, first.opened[0]?.mayOverflow], [1, undefined]);
   });
 });

@@ -4,7 +4,6 @@
  * it could, which is the worst that a frozen node can do later.
  */
 import type { AgentFrame, OpenFrame, OutFrame, TieFrame } from "../../src/agent/frames.ts";
-import { LATEST_REVISION, REVISIONS } from "../../src/agent/frames.ts";
 import type { Link } from "../../src/agent/link.ts";
 import type { Pipe } from "../../src/agent/ports.ts";
 import type { StreamOwner } from "../../src/agent/stream.ts";
@@ -38,10 +37,6 @@ export interface Scene {
   readonly Progress: typeof StreamProgress;
   readonly pipeline: string;
   readonly moves: number;
-  /** True if the first node has link revision 2. It accepts every redirect, and does not stop behind a login. */
-  readonly startsOnOldNode: boolean;
-  /** True if each later node lacks the feature level of named waits until it has caught up. */
-  readonly lags?: boolean;
 }
 
 /** One execution of a write. Its group finds the receipt of another copy only if both have the same `identity`. */
@@ -59,16 +54,10 @@ const ignore = (): void => undefined;
 const REPLY = Uint8Array.of(1);
 
 class ModelNode {
-  /** The frames that the agent has not received yet. The node catches up when `level` is first in line. */
-  readonly frames: (
-    | OutFrame
-    | TieFrame
-    | { readonly kind: "close" }
-    | { readonly kind: "level" }
-  )[] = [];
+  /** The frames that the agent has not received yet. */
+  readonly frames: (OutFrame | TieFrame | { readonly kind: "close" })[] = [];
   readonly #run: ModelRun;
   readonly #id: number;
-  readonly #isOld: boolean;
   readonly #progress: StreamProgress;
   /** The stamp of each command, by offset. */
   readonly #stamps: number[] = [];
@@ -80,19 +69,16 @@ class ModelNode {
   #transaction: number[] | null = null;
   #isResumable = true;
   #isClosed = false;
-  #isLagging: boolean;
-  /** The writes that are waiting for their group, and a redirect that is answered late. */
+  /** The writes that are waiting for their group. */
   #unanswered: {
     readonly facts: CommandFacts;
     readonly isError: boolean;
     readonly isNamedWait: boolean;
   }[] = [];
 
-  constructor(run: ModelRun, id: number, isOld: boolean, open: OpenFrame) {
+  constructor(run: ModelRun, id: number, open: OpenFrame) {
     this.#run = run;
     this.#id = id;
-    this.#isOld = isOld;
-    this.#isLagging = run.scene.lags === true && id > 1;
     this.#progress = new run.scene.Progress(open);
     this.#progress.restored("open");
     this.#decided = open.restart;
@@ -116,22 +102,9 @@ class ModelNode {
     this.#proceed();
   }
 
-  /** Does nothing unless a wait is held for the level. */
-  catchUp(): void {
-    if (this.#progress.state !== "awaiting-level") return;
-    this.#isLagging = false;
-    this.#progress.caughtUp();
-    this.#proceed();
-  }
-
   #proceed(): void {
     while (!this.#isClosed && this.#decided < this.#received && this.#step());
-    if (!this.#isAnsweredLate(this.#decided)) this.#answerWrites();
-  }
-
-  /** A lagging node answers a SELECT only after it has seen the wait behind it. */
-  #isAnsweredLate(offset: number): boolean {
-    return this.#isLagging && offset > 0 && this.#run.scene.pipeline.startsWith("SB", offset - 1);
+    this.#answerWrites();
   }
 
   /** Returns false if the next command is held. */
@@ -141,11 +114,9 @@ class ModelNode {
     const decision = this.#progress.decide(facts, {
       isInTurn: this.#unanswered.length === 0,
       hasTransaction: this.#transaction !== null,
-      hasNamedWaits: !this.#isLagging,
     });
     if (decision.action === "hold") {
       if (decision.until === "tie") this.frames.push({ kind: "tie", handle: 1, offset });
-      if (decision.until === "level") this.frames.push({ kind: "level" });
       this.#answerWrites();
       return decision.until === "turn";
     }
@@ -166,8 +137,8 @@ class ModelNode {
     const letter = this.#run.letterAt(offset);
     const queued = this.#transaction;
     const isQueued = queued !== null && letter !== "M" && letter !== "E";
-    const isAssumed = letter === "S" || letter === "M" || (letter === "A" && this.#isOld);
-    const isTied = !this.#isOld && queued?.some((one) => this.#run.letterAt(one) === "F") === true;
+    const isAssumed = letter === "S" || letter === "M";
+    const isTied = queued?.some((one) => this.#run.letterAt(one) === "F") === true;
     return {
       offset,
       kind: isQueued ? "plain" : KINDS[letter],
@@ -193,7 +164,7 @@ class ModelNode {
     } else if (queued !== null) queued.push(offset);
     else {
       isError = !this.#apply(offset, offset, this.#identity(offset, decision), decision);
-      if (letter === "W" || letter === "L" || this.#isAnsweredLate(offset))
+      if (letter === "W" || letter === "L")
         return void this.#unanswered.push({ facts, isError, isNamedWait });
     }
     this.#answerWrites();
@@ -227,7 +198,7 @@ class ModelNode {
 
   /** A rejection of a replayed command closes the connection at once. */
   #accepts(offset: number): boolean {
-    if (this.#isOld || this.#progress.isReplayed(offset) || this.#run.choose(2) === 0) return true;
+    if (this.#progress.isReplayed(offset) || this.#run.choose(2) === 0) return true;
     this.#run.steps.push(`node ${this.#id} rejects ${offset}`);
     return false;
   }
@@ -288,9 +259,9 @@ class ModelRun {
   }
 
   play(): void {
-    const { pipeline, moves, startsOnOldNode } = this.scene;
+    const { pipeline, moves } = this.scene;
     const stream = this.#createStream();
-    let [sent, mayClose] = [0, startsOnOldNode];
+    let [sent, mayClose] = [0, false];
     while (!this.#isClosed) {
       const options = [];
       if (sent < pipeline.length) options.push("send");
@@ -305,7 +276,6 @@ class ModelRun {
       else if (step === "deliver") this.#deliver(stream);
       else {
         mayClose ||= !stream.isResumable;
-        this.#node?.catchUp();
         stream.move();
       }
     }
@@ -337,7 +307,6 @@ class ModelRun {
     const frame = this.#node?.frames.shift();
     if (frame?.kind === "out") stream.output(frame);
     else if (frame?.kind === "tie") stream.tie(frame.offset);
-    else if (frame?.kind === "level") this.#node?.catchUp();
     else stream.closedByNode({ kind: "close", handle: 1, reason: "ended", error: "" });
   }
 
@@ -357,9 +326,7 @@ class ModelRun {
   }
 
   #createLink(): Link<Stream> {
-    const isOld = this.scene.startsOnOldNode && this.#nodes === 0;
     const link = {
-      revision: isOld ? REVISIONS.v0_13 : LATEST_REVISION,
       streams: { delete: ignore },
       heardAtMs: 0,
       add: () => 1,
@@ -367,7 +334,7 @@ class ModelRun {
       send: (frame: AgentFrame) => {
         if (frame.kind !== "open") return this.#node?.receive(frame);
         this.#nodes += 1;
-        this.#node = new ModelNode(this, this.#nodes, isOld, frame);
+        this.#node = new ModelNode(this, this.#nodes, frame);
       },
     };
     return link as unknown as Link<Stream>;

@@ -14,14 +14,8 @@ const SOURCE = new URL("../../src/server/streams/stream-progress.ts", import.met
 /** With `ALL_SCHEDULES=1`, every pipeline gets two moves, which takes a few minutes. */
 const IS_COMPLETE = process.env["ALL_SCHEDULES"] === "1";
 
-/** The first five are double writes that earlier versions of this code had. `pipeline` saves the time of the search. */
+/** `pipeline` saves the time of the search. */
 const PLANTED_BUGS = [
-  {
-    title: "a node trusts a predecessor that does not stop behind a login",
-    pipeline: "AW",
-    find: "history?.noBarrierThrough ?? Infinity",
-    replace: "0",
-  },
   {
     title: "no barrier follows a transaction with a login or SELECT",
     pipeline: "MAEW",
@@ -35,22 +29,10 @@ const PLANTED_BUGS = [
     replace: "",
   },
   {
-    title: "no barrier follows a login that was the last command on an old node",
-    pipeline: "AW",
-    find: "offset >= Math.max(this.#startedThrough, this.#noBarrierThrough)",
-    replace: "offset > Math.max(this.#startedThrough, this.#noBarrierThrough)",
-  },
-  {
     title: "commands run behind a refused login or wait before the agent has its reply",
     pipeline: "SWAW",
     find: "this.#needsBarrier(command) ? offset : state.rejection",
     replace: "state.rejection",
-  },
-  {
-    title: "a wait is held for the feature level before an earlier SELECT is answered",
-    pipeline: "SB",
-    find: "isInTurn ? this.#askLevel() : HOLD.turn",
-    replace: "this.#askLevel()",
   },
   {
     title: "a stream moves while its resent commands are refused",
@@ -67,7 +49,7 @@ const PLANTED_BUGS = [
   {
     title: "a command without a receipt starts before its tie",
     pipeline: "F",
-    find: "return this.#hasHistory && this.#tiedAt !== offset;",
+    find: "return this.#tiedAt !== offset;",
     replace: "return false;",
   },
   {
@@ -103,12 +85,7 @@ function* scenes(): Generator<Omit<Scene, "Progress">> {
     // A node refuses commands only behind SELECT or MULTI, and it takes a third node to run them again.
     const isMovedTwice = IS_COMPLETE || pipeline.length < 4 || /^[SM][^F]*[WE]$/.test(pipeline);
     const moves = isMovedTwice ? 2 : 1;
-    yield { pipeline, moves, startsOnOldNode: false };
-    // The manual warns of logins on old nodes. Those outside a transaction are safe if the old node has accepted them.
-    if (pipeline.includes("A") && !pipeline.includes("M"))
-      yield { pipeline, moves: pipeline.length < 4 || IS_COMPLETE ? 2 : 1, startsOnOldNode: true };
-    if (pipeline.includes("B") && (pipeline.length < 4 || IS_COMPLETE))
-      yield { pipeline, moves: 2, startsOnOldNode: false, lags: true };
+    yield { pipeline, moves };
   }
 }
 

@@ -3,7 +3,12 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import * as assert from "uvu/assert";
 import type { AgentFrame, OpenFrame } from "../../src/agent/frames.ts";
-import { DATA_BYTES_MAX, LINK_REQUEST, writeFrame } from "../../src/agent/frames.ts";
+import {
+  DATA_BYTES_MAX,
+  LATEST_REVISION,
+  LINK_REQUEST,
+  writeFrame,
+} from "../../src/agent/frames.ts";
 import { ByteWriter } from "../../src/base/bytes.ts";
 import { untilQueued } from "../support/lock-queue.ts";
 import { withPaxlock } from "../support/paxlock-process.ts";
@@ -328,6 +333,7 @@ suite("streams", (test) => {
       const open: OpenFrame = {
         ...{ kind: "open", handle: 1, id, port: 0, login: null, state: nothing, cursor: nothing },
         ...{ restart: 0, answered: 0, resentThrough: 0 },
+        history: { tiedThrough: 0, waitedMs: 0, attempt: 0 },
       };
       const data = (text: string) =>
         ({ kind: "data", handle: 1, stamp: 0, answered: 0, bytes: Buffer.from(text) }) as const;
@@ -351,6 +357,7 @@ suite("streams", (test) => {
         const socket = connect({ host: "127.0.0.1", port }).on("error", () => undefined);
         socket.write(LINK_REQUEST);
         await once(socket, "data");
+        socket.write(encode({ kind: "revision", latest: LATEST_REVISION }));
         socket.write(bytes);
         await new Promise((closed) => socket.on("close", closed));
       }

@@ -3,6 +3,7 @@ import type { AgentFrame, NodeFrame, OpenFrame, OutFrame } from "../../src/agent
 import {
   decodeNodeFrame,
   FrameSplitter,
+  LATEST_REVISION,
   LINK_ACCEPTED,
   LINK_REQUEST,
   NODE_FRAME_BYTES_MAX,
@@ -27,6 +28,7 @@ const NOTHING = new Uint8Array();
 export const OPEN: OpenFrame = {
   ...{ kind: "open", handle: 1, id: "0123456789abcdef", port: 0, login: null },
   ...{ state: NOTHING, cursor: NOTHING, restart: 0, answered: 0, resentThrough: 0 },
+  history: { tiedThrough: 0, waitedMs: 0, attempt: 0 },
 };
 
 interface TestNodeOptions {
@@ -114,7 +116,8 @@ export class TestLink {
   readonly #node: TestNode;
   readonly #frontEnd: FrontEnd;
 
-  constructor(node: TestNode, frontEnd = node.frontEnd) {
+  /** With a `revision` of null, the link names none. */
+  constructor(node: TestNode, frontEnd = node.frontEnd, revision: number | null = LATEST_REVISION) {
     const splitter = new FrameSplitter(NODE_FRAME_BYTES_MAX);
     const received = (text: string): void => {
       const bytes = Buffer.from(
@@ -130,7 +133,10 @@ export class TestLink {
     this.#frontEnd = frontEnd;
     this.socket = new SimSocket(frontEnd.process, { received, ended: () => undefined });
     frontEnd.process.post(0, () => frontEnd.acceptRemote(this.socket));
-    this.write(Buffer.from(LINK_REQUEST));
+    this.write(Buffer.from(LINK_REQUEST), 10);
+    const writer = new ByteWriter();
+    if (revision !== null) writeFrame(writer, { kind: "revision", latest: revision });
+    this.write(Buffer.from(writer.take()), 10);
   }
 
   get outputs(): OutFrame[] {

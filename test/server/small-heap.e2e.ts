@@ -3,7 +3,7 @@
 import type { Socket } from "node:net";
 import { connect } from "node:net";
 import * as assert from "uvu/assert";
-import { LINK_REQUEST, writeFrame } from "../../src/agent/frames.ts";
+import { LATEST_REVISION, LINK_REQUEST, writeFrame } from "../../src/agent/frames.ts";
 import { ByteWriter } from "../../src/base/bytes.ts";
 import { memoryLimits } from "../../src/node/memory.ts";
 import { OPEN } from "../agent/test-node.ts";
@@ -33,6 +33,7 @@ async function memory(client: RespClient): Promise<{ used: number; max: number }
 function briefStreams(): Uint8Array {
   const writer = new ByteWriter();
   const login = { user: "u".repeat(15_000), password: "p".repeat(100_000) };
+  writeFrame(writer, { kind: "revision", latest: LATEST_REVISION });
   for (let handle = 1; handle <= 8; handle += 1) {
     writeFrame(writer, { ...OPEN, handle, login });
     writeFrame(writer, { kind: "leave", handle });

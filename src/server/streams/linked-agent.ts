@@ -4,7 +4,7 @@ import type { ListedAgent } from "../../admin/agents.ts";
 import type { Login, ReportFrame } from "../../agent/frames.ts";
 import type { SelfReport } from "../../agent/self-report.ts";
 import { printable, REPORT_TEXT_MAX } from "../../agent/self-report.ts";
-import type { Millis, NodeId } from "../../base/ids.ts";
+import type { Millis } from "../../base/ids.ts";
 import { findUser, needsLogin } from "../../commands/access/acl-user.ts";
 import { WRONG_PASS } from "../../commands/error-replies.ts";
 import type { ServerPort } from "../../commands/server-port.ts";
@@ -13,17 +13,6 @@ import type { ServerPort } from "../../commands/server-port.ts";
 const REFUSAL_MS: Millis = 60_000;
 
 export type UserDirectory = Pick<ServerPort, "user" | "password">;
-
-/** The node's own observations. */
-export interface Observation {
-  readonly nowMs: Millis;
-  readonly node: NodeId;
-  readonly linkId: number;
-  readonly address: string;
-  readonly streams: number;
-  /** False for an agent before 0.13.0, which is listed where it has streams. */
-  readonly sendsReports: boolean;
-}
 
 /** A reported login. The password may be very long, and the link need not have logged in, so only its hash is kept. */
 interface ReportedLogin {
@@ -83,14 +72,11 @@ export class LinkedAgent {
   }
 
   /** Returns null if this is not the link by which the agent is listed. */
-  listing(seen: Observation, users: UserDirectory): ListedAgent | null {
-    const { nowMs, address } = seen;
+  listing(address: string, nowMs: Millis, users: UserDirectory): ListedAgent | null {
     if (this.#attempt?.error && nowMs - this.#attempt.atMs > REFUSAL_MS) this.#attempt = null;
     const [reported, attempt] = [this.#reported, this.#attempt];
-    if (reported === null && (seen.sendsReports || (seen.streams === 0 && !attempt?.error)))
-      return null;
-    const about =
-      reported === null ? unreported(seen) : aged(reported.report, nowMs - reported.atMs);
+    if (reported === null) return null;
+    const about = aged(reported.report, nowMs - reported.atMs);
     const failed = (user: string, problem: string, problemAgeMs: Millis): ListedAgent => ({
       ...about,
       address,
@@ -100,7 +86,7 @@ export class LinkedAgent {
       problemAgeMs,
     });
     if (attempt?.error) return failed(attempt.user, attempt.error, nowMs - attempt.atMs);
-    const login = reported?.login ?? null;
+    const { login } = reported;
     // Open connections keep working with a revoked password, but the next move would close them.
     if (login !== null && !this.#isValid(login, users))
       return failed(login.refusedName, WRONG_PASS.text, 0);
@@ -143,24 +129,6 @@ function nameOfRefused({ user, password }: Login): string {
 
 function aged(report: SelfReport, ms: Millis): SelfReport {
   return report.problem === "" ? report : { ...report, problemAgeMs: report.problemAgeMs + ms };
-}
-
-function unreported({
-  node,
-  linkId,
-  streams,
-}: Observation): Omit<ListedAgent, "address" | "user" | "login"> {
-  return {
-    id: `${node}-${linkId}`,
-    host: "",
-    version: "",
-    node,
-    connections: streams,
-    usableNodes: null,
-    spareAddresses: 0,
-    problem: "",
-    problemAgeMs: 0,
-  };
 }
 
 function sha256(text: string): string {

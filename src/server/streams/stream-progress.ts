@@ -4,8 +4,7 @@
  *
  *                              ┌── command without a receipt ──▶ awaiting-tie ─────── agent agrees to stay ─────┐
  *     restoring ──▶ open ──────┼── wait or login ──────────────▶ awaiting-delivery ── agent has the reply ──────┼─▶ open
- *         │                    ├── resent redirect is rejected ▶ refusing ─────────── agent has the rejection ──┤
- *         │                    └── resent wait, low level ─────▶ awaiting-level ───── node has caught up ───────┘
+ *         │                    └── resent redirect is rejected ▶ refusing ─────────── agent has the rejection ──┘
  *         └──▶ login-refused
  *
  * A command is _resent_ if an earlier node may have run it, or may still run it:
@@ -43,16 +42,14 @@ export interface Situation {
   /** True if all earlier commands are answered. */
   readonly isInTurn: boolean;
   readonly hasTransaction: boolean;
-  /** True if the cluster has the feature level of named waits. */
-  readonly hasNamedWaits: boolean;
 }
 
 export type Decision =
   /**
    * Ask again once the earlier commands are answered (`turn`), or once the state has changed. For `tie`, the caller must
-   * ask the agent, and for `level` it must catch up with the cluster.
+   * ask the agent.
    */
-  | { readonly action: "hold"; readonly until: "turn" | "tie" | "level" | "state" }
+  | { readonly action: "hold"; readonly until: "turn" | "tie" | "state" }
   /** Reply with an error: the agent's login has failed, or another node may have run the command. */
   | { readonly action: "refuse"; readonly because: "login" | "resent" }
   | { readonly action: "close" }
@@ -76,8 +73,6 @@ type State =
   | { readonly kind: "open" }
   /** [S8] The command at `offset` is held until the agent has agreed to keep the stream on this link. */
   | { readonly kind: "awaiting-tie"; readonly offset: number }
-  /** A resent wait is held until this node, which may just have restarted, knows the feature level of the cluster. */
-  | { readonly kind: "awaiting-level" }
   /** [S10] The barrier: later commands are held until the agent has the reply at `offset`, and then count as new. */
   | { readonly kind: "awaiting-delivery"; readonly offset: number }
   /**
@@ -94,7 +89,6 @@ const OPEN: State = { kind: "open" };
 const HOLD = {
   turn: { action: "hold", until: "turn" },
   tie: { action: "hold", until: "tie" },
-  level: { action: "hold", until: "level" },
   state: { action: "hold", until: "state" },
 } as const;
 
@@ -117,10 +111,6 @@ export class StreamProgress {
   #resentThrough: number;
   /** Of the commands that need a tie, those up to here may have started. */
   readonly #startedThrough: number;
-  /** A node that does not stop behind a login may have run the commands up to here. They are all resent. */
-  #noBarrierThrough: number;
-  /** False for an agent before 0.13.0, which knows neither ties nor barriers nor attempts. */
-  readonly #hasHistory: boolean;
 
   // Invariant: restart <= answered, delivered <= answered, and answered <= decided.
   /** The last command that was not held, and the one before it. They only grow. */
@@ -141,7 +131,6 @@ export class StreamProgress {
 
   /** True once the connection depends on this node for good. `unnamedThrough` is then infinite. */
   #isPinned = false;
-  #hasCaughtUp = false;
   /** True if a transaction is open at `answered`. */
   #isInTransaction: boolean;
   /** True if the open transaction includes a redirect, which takes effect at its EXEC. */
@@ -153,9 +142,7 @@ export class StreamProgress {
     this.#inputStart = restart;
     this.#replayedThrough = answered;
     this.#resentThrough = resentThrough;
-    this.#startedThrough = history?.tiedThrough ?? resentThrough;
-    this.#noBarrierThrough = Math.min(history?.noBarrierThrough ?? Infinity, resentThrough);
-    this.#hasHistory = history !== undefined;
+    this.#startedThrough = history.tiedThrough;
     this.#decided = answered;
     this.#answered = answered;
     this.#delivered = answered;
@@ -258,7 +245,6 @@ export class StreamProgress {
       case "open":
         return this.#decideOpen(command, situation);
       case "awaiting-tie":
-      case "awaiting-level":
       case "awaiting-delivery":
         return HOLD.state;
       case "refusing":
@@ -274,8 +260,7 @@ export class StreamProgress {
     if (kind === "setting") return this.#decideSetting(command, situation);
     if (kind === "unrepeatable")
       return this.isResent(offset) ? REFUSE.resent : this.#run(offset, "unnamed");
-    const canBeNamed = this.#hasHistory && situation.hasNamedWaits && this.#mayHaveName(offset);
-    if (!isWait(kind) || !canBeNamed || offset <= this.#startedThrough)
+    if (!isWait(kind) || !this.#mayHaveName(offset) || offset <= this.#startedThrough)
       return this.#decideWithoutReceipt(command, situation);
     // This must not depend on the reply, because another node may accept a command that this one rejects.
     if (this.#needsBarrier(command)) this.#state = { kind: "awaiting-delivery", offset };
@@ -286,8 +271,7 @@ export class StreamProgress {
   #decideSetting(command: CommandFacts, { isInTurn }: Situation): Decision {
     const { offset, exec } = command;
     if (!isInTurn) return HOLD.turn;
-    // The nodes that do not stop behind a login do not tie an EXEC either.
-    const mayHaveStarted = offset <= Math.max(this.#startedThrough, this.#noBarrierThrough);
+    const mayHaveStarted = offset <= this.#startedThrough;
     if (exec === "tied" && !mayHaveStarted && this.#needsTie(offset)) return this.#askTie(offset);
     if (this.#needsBarrier(command)) this.#raiseBarrier(offset);
     return this.#run(offset, "named", exec === "tied" && mayHaveStarted);
@@ -295,14 +279,8 @@ export class StreamProgress {
 
   /** [S8] Only one node may ever start such a command. */
   #decideWithoutReceipt({ offset, kind }: CommandFacts, { isInTurn }: Situation): Decision {
-    // This node may lag behind one that has started the wait under its name.
-    const mayBeNamed = isWait(kind) && this.isResent(offset) && offset > this.#unnamedThrough;
-    // [S1] An earlier redirect may still be rejected, and only an open stream then starts to refuse.
-    if (mayBeNamed && offset > this.#startedThrough && this.#mayAwaitLevel)
-      return isInTurn ? this.#askLevel() : HOLD.turn;
     // The previous node undoes a wait or a session, even if its reply were delivered from here.
-    if (mayBeNamed || offset <= this.#startedThrough)
-      return kind === "tied" ? REFUSE.resent : CLOSE;
+    if (offset <= this.#startedThrough) return kind === "tied" ? REFUSE.resent : CLOSE;
     // The earlier commands can still move until they are answered.
     if (!this.#isPinned && this.#needsTie(offset))
       return isInTurn ? this.#askTie(offset) : HOLD.turn;
@@ -368,7 +346,7 @@ export class StreamProgress {
     if (kind === "refusing") this.#refuse(offset, offset);
     else if (kind !== "open") return "continue";
     else if (offset >= this.#resentThrough) this.#raiseBarrier(offset);
-    else if (this.#hasBarriersAt(offset)) this.#refuse(offset, offset);
+    else if (this.#mayHaveBarrier(offset)) this.#refuse(offset, offset);
     else return "close";
     return "continue";
   }
@@ -379,7 +357,6 @@ export class StreamProgress {
     const state = this.#state;
     if (state.kind !== "awaiting-delivery" || state.offset !== this.#delivered) return false;
     this.#resentThrough = Math.min(this.#resentThrough, this.#answered);
-    this.#noBarrierThrough = Math.min(this.#noBarrierThrough, this.#resentThrough);
     this.#state = OPEN;
     return true;
   }
@@ -389,13 +366,6 @@ export class StreamProgress {
     const state = this.#state;
     assert(state.kind === "awaiting-tie", "only a requested tie is confirmed");
     this.#tiedAt = state.offset;
-    this.#state = OPEN;
-  }
-
-  /** The node has caught up with the cluster, or has failed to. The held command must be decided again. */
-  caughtUp(): void {
-    assert(this.#state.kind === "awaiting-level", "only a held wait needs the level");
-    this.#hasCaughtUp = true;
     this.#state = OPEN;
   }
 
@@ -409,21 +379,12 @@ export class StreamProgress {
   }
 
   #needsTie(offset: number): boolean {
-    return this.#hasHistory && this.#tiedAt !== offset;
+    return this.#tiedAt !== offset;
   }
 
   #askTie(offset: number): Decision {
     this.#state = { kind: "awaiting-tie", offset };
     return HOLD.tie;
-  }
-
-  get #mayAwaitLevel(): boolean {
-    return this.#state.kind === "open" && !this.#hasCaughtUp;
-  }
-
-  #askLevel(): Decision {
-    this.#state = { kind: "awaiting-level" };
-    return HOLD.level;
   }
 
   /** [S10] True if every node holds the later commands until the agent has this one's reply. */
@@ -432,14 +393,14 @@ export class StreamProgress {
     return exec === "none" ? redirect === "awaited" : this.#hasQueuedRedirect;
   }
 
-  /** True if the agent, and each earlier node that has received commands behind `offset`, knows barriers. */
-  #hasBarriersAt(offset: number): boolean {
-    return this.#hasHistory && offset >= Math.max(this.#startedThrough, this.#noBarrierThrough);
+  /** False if an earlier node may have started a command behind `offset` without a name. */
+  #mayHaveBarrier(offset: number): boolean {
+    return offset >= this.#startedThrough;
   }
 
   /** A stream without names cannot move, and so needs no barrier. */
   #raiseBarrier(offset: number): void {
-    if (this.#mayHaveName(offset) && this.#hasBarriersAt(offset))
+    if (this.#mayHaveName(offset) && this.#mayHaveBarrier(offset))
       this.#state = { kind: "awaiting-delivery", offset };
   }
 
@@ -456,10 +417,6 @@ export class StreamProgress {
     assert(this.#delivered <= this.#answered, "only a reply is delivered");
     assert(this.#answered <= this.#decided, "only a decided command is answered");
     assert(this.#keptThrough >= this.#resentThrough, "[S2] a resent command keeps its receipt");
-    assert(
-      this.#noBarrierThrough <= this.#resentThrough,
-      "only a resent command has run elsewhere",
-    );
     assert(!this.#isPinned || !this.isResumable, "[S8] a pinned stream never moves");
     if (state.kind === "awaiting-delivery")
       assert(this.#decided === state.offset, "[S10] nothing starts behind a barrier");

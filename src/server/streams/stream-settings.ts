@@ -16,7 +16,6 @@ import type { StreamWaits } from "./stream-waits.ts";
 export interface SettingsHost {
   readonly pubsub: PubSub;
   readonly messages: MessageLog;
-  featureLevel(): number;
 }
 
 export class StreamSettings {
@@ -84,7 +83,6 @@ export class StreamSettings {
     this.#unsentState = encodeState({
       hasLockPushes: this.#hasPushesInState,
       session: connection.session,
-      featureLevel: host.featureLevel(),
       login: this.ownLogin,
       subscriptions,
     });

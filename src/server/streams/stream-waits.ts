@@ -27,7 +27,7 @@ export class StreamWaits {
 
   /** How often the stream has been opened before. */
   get attempt(): number {
-    return this.#history?.attempt ?? 0;
+    return this.#history.attempt;
   }
 
   /** True if the connection receives `lock-lost` and `lock-revoked`. */
@@ -37,7 +37,7 @@ export class StreamWaits {
 
   /** Returns how long a command has waited on earlier links. */
   spentMs({ isResent, stamp }: CommandName): Millis {
-    const waitedMs = isResent ? (this.#history?.waitedMs ?? 0) : 0;
+    const waitedMs = isResent ? this.#history.waitedMs : 0;
     return Math.max(0, Math.min(waitedMs, this.#host.stampMs() - stamp));
   }
 

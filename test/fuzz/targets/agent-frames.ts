@@ -1,6 +1,5 @@
 /** The frames that a node receives on a link, including the states and commands of its streams. */
 import type { AgentFrame } from "../../../src/agent/frames.ts";
-import { LATEST_REVISION } from "../../../src/agent/frames.ts";
 import { OPEN, TestLink } from "../../agent/test-node.ts";
 import { FuzzedCluster, TENANT_LOGIN } from "../cluster.ts";
 import { chunksOf, sampleOf } from "../frames.ts";
@@ -32,8 +31,7 @@ const PROGRAMS = [
 
 export const samples: FuzzTarget["samples"] = () => {
   const { node } = new FuzzedCluster();
-  const revision: AgentFrame = { kind: "revision", latest: LATEST_REVISION };
-  const history = { tiedThrough: 0, waitedMs: 0, attempt: 0, noBarrierThrough: 0 };
+  const history = { tiedThrough: 0, waitedMs: 0, attempt: 0 };
   const names = { id: "id", host: "host", version: "1.0.0", problem: "none", problemAgeMs: 1 };
   const report = { ...names, node: 1, connections: 1, usableNodes: [1, 2], spareAddresses: 0 };
   const idle: AgentFrame[] = [
@@ -47,7 +45,7 @@ export const samples: FuzzTarget["samples"] = () => {
     const link = new TestLink(node);
     const data = link.data(...commands);
     const open = { ...OPEN, id: String(index).padEnd(16, "."), history };
-    link.send(revision, open, data);
+    link.send(open, data);
     const ties = link.frames.filter((frame) => frame.kind === "tie");
     const restamp = { kind: "restamp", handle: 1, stamp: data.stamp } as const;
     const resumed = { ...link.resumed(data.bytes.length), history: { ...history, attempt: 1 } };
@@ -57,5 +55,5 @@ export const samples: FuzzTarget["samples"] = () => {
       [resumed, data, { kind: "leave", handle: 1 }],
     ];
   });
-  return [idle, ...streams].map((frames) => sampleOf([revision, ...frames]));
+  return [idle, ...streams].map((frames) => sampleOf(frames));
 };

@@ -15,7 +15,6 @@ export const fuzz: FuzzTarget["fuzz"] = (input) => {
   const links = new Map<unknown, PipeEvents>();
   for (const node of cluster.nodes) {
     const accept = node.accept.bind(node);
-    node.hasHeartbeats = true;
     node.accept = (process, events) => (links.set(node, events), accept(process, events));
   }
   // Any announced address leads to some node.
@@ -43,7 +42,7 @@ export const fuzz: FuzzTarget["fuzz"] = (input) => {
 export const samples: FuzzTarget["samples"] = () => {
   const status: StatusFrame = {
     ...{ kind: "status", isReply: true, node: 1, cluster: "one", state: "ready" },
-    ...{ hasReceipts: true, stamp: 1_800_000_000_000, stalledMs: 0 },
+    ...{ hasIdentity: true, stamp: 1_800_000_000_000, stalledMs: 0 },
   };
   const out: OutFrame = {
     ...{ kind: "out", handle: 2, answered: 7, restart: 7, isResumable: true, isListening: false },
@@ -52,7 +51,7 @@ export const samples: FuzzTarget["samples"] = () => {
   const addresses = [`node0:${PORT}`, `[::1]:${PORT}`];
   const sequences: NodeFrame[][] = [
     [status, { kind: "heartbeat", status: { ...status, state: "leaving" } }],
-    [{ kind: "revision", latest: LATEST_REVISION }, out],
+    [out, { kind: "revision", latest: LATEST_REVISION }],
     [
       { kind: "part", handle: 2, bytes: bytesOf("$2\r\n") },
       { ...out, endsWait: true },
