@@ -5,7 +5,6 @@ import { describeClient } from "../base/client-identity.ts";
 import type { GroupId, LogIndex } from "../base/ids.ts";
 import type { AcceptedRecord, Recovery } from "../base/ports.ts";
 import type { OperationOrigin, Proposal } from "../machine/entry.ts";
-import { FEATURE_LEVEL } from "../machine/feature-level.ts";
 import { upgrade } from "../machine/legacy/json-commands.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { Fields } from "../machine/operations/fields.ts";
@@ -208,7 +207,7 @@ function memberText({ id, voter, address }: Member): string {
 
 /** An operation with its fields by name: `set db 0, key "a", value "me", when nx`. */
 function operationText(logged: Operation, origin: OperationOrigin | null): string {
-  const operation = upgrade(logged, FEATURE_LEVEL);
+  const operation = upgrade(logged);
   if (operation.kind === "transaction") {
     const watched = operation.watched.map(({ db, key }) => `db ${db}, key ${shown(key)}`);
     const parts = operation.operations.map((part) => operationText(part, null));

@@ -66,8 +66,8 @@ export interface Entry {
   readonly stampMs?: WallMillis;
   readonly operations: readonly Operation[];
   /**
-   * The client that sent each operation; empty for an operation of a node itself. It may be absent if no operation has a client,
-   * and always is below the feature `clientIdentity`.
+   * The client that sent each operation; empty for an operation of a node itself. It may be absent if no
+   * operation has a client.
    */
   readonly clients?: readonly ClientIdentity[] | undefined;
   /** The name of each operation that came through an agent, see `receipts/`. Absent if no operation has one. */
@@ -79,7 +79,7 @@ export interface Entry {
    * reject the same writes.
    */
   readonly stateBytesMax?: number;
-  /** The number of Redlock votes that make a lock, if it differs from the number that the group has stored. */
+  /** Only entries that were stored below feature level 17 have it. It has no effect. */
   readonly redlockQuorum?: number;
   /** One item per forwarded operation, in ascending order of index. */
   readonly origins: readonly OperationOrigin[];

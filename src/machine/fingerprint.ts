@@ -46,7 +46,7 @@ export function effectsOf(keyspace: Keyspace): number[] {
     locks.waiters.rows.size,
     locks.ledger.heap.peek()?.deadlineMs ?? 0,
   ];
-  // No group has receipts before a cluster reaches their feature level.
+  // Stored fingerprints leave out a count of zero.
   if (receipts.all.size > 0) effects.push(receipts.all.size);
   return effects;
 }

@@ -141,17 +141,13 @@ export class ScriptCache {
     this.#add({ row: this.#rows.take(), sha, body, owner, loaded: false, stored: false });
   }
 
-  /** Caches a script from SCRIPT LOAD. Returns false if the partition is full and `mayEvict` is false. */
-  addLoaded(sha: string, body: string, owner: number, mayEvict: boolean): boolean {
+  /** Caches a script from SCRIPT LOAD. This may evict the owner's oldest loaded scripts. */
+  addLoaded(sha: string, body: string, owner: number): void {
     const { evaluated, loaded } = this.#poolsOf(owner);
-    if (loaded.scripts.has(sha)) return true;
-    const isFull =
-      loaded.scripts.size >= loaded.countMax || loaded.bytes + body.length > loaded.bytesMax;
-    if (isFull && !mayEvict) return false;
+    if (loaded.scripts.has(sha)) return;
     const known = evaluated.scripts.get(sha);
     if (known !== undefined) this.#remove(known);
     this.#add({ row: this.#rows.take(), sha, body, owner, loaded: true, stored: false });
-    return true;
   }
 
   /** Removes all scripts. The cache is small enough to delete them one by one. */

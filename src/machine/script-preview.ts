@@ -46,6 +46,6 @@ export class ScriptPreview {
         }
       }
     };
-    this.#engine.run({ ...script, level }, { call, spent: (steps) => host.spent(steps) });
+    this.#engine.run(script, { call, spent: (steps) => host.spent(steps) });
   }
 }

@@ -16,7 +16,6 @@ import type { PeerContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
 import type { ReplySink } from "../group/request.ts";
 import { isOriginSink } from "../group/request.ts";
-import { FEATURE_LEVEL } from "../machine/feature-level.ts";
 import { upgrade } from "../machine/legacy/json-commands.ts";
 import { withPreviousVersion } from "../machine/locks/lock-view.ts";
 import type { PlacedRead } from "../machine/machine.ts";
@@ -209,7 +208,7 @@ export class LeaderReads {
 
   /** Repeats a lock request lookup just before replying, so that the remaining lease in the reply is current. */
   #refreshed(operation: Operation, reply: Reply): Reply {
-    return this.#group.leads && upgrade(operation, FEATURE_LEVEL).kind === "lock-requests"
+    return this.#group.leads && upgrade(operation).kind === "lock-requests"
       ? this.#readState(operation, "read")
       : reply;
   }

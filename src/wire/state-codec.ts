@@ -21,17 +21,15 @@
  * ```
  * `base/bytes.ts` defines the primitives, and each `check` is the CRC-32C of the preceding bytes. This format must
  * stay readable forever, so a changed row needs a new kind and changed metadata needs a new version. Metadata
- * version 1 is for single nodes. Versions 3 and 4 are still written at feature levels 0 and 1.
+ * version 1 is for single nodes. Versions 3 and 4 are still written for a group without entries.
  *
  * From feature level 11, the list `flushedBelow` ends with one more element: 2^52 plus the 32-bit fingerprint.
- * Releases before 0.8.0 crash on an unknown version. This way they can read the level, and refuse with a clear error.
  */
 import { assert } from "../base/assert.ts";
 import type { ByteWriter } from "../base/bytes.ts";
 import { ByteReader } from "../base/bytes.ts";
 import { crc32c } from "../base/crc32c.ts";
 import type { ProposalName } from "../machine/entry.ts";
-import { FEATURES } from "../machine/feature-level.ts";
 import type { DeadlockRecord } from "../machine/locks/lock-records.ts";
 import type { RowFields, RowFormat } from "../machine/row-fields.ts";
 import type { MachineMeta, StateRow, TenantDebt } from "../machine/state.ts";
@@ -59,6 +57,9 @@ const UNLEVELLED_META_VERSION = 3;
 
 /** The format that predates the stored memory limit, `stateBytesMax`. */
 const UNBOUNDED_META_VERSION = 4;
+
+/** The first feature level whose metadata has a fingerprint. */
+const FINGERPRINT_LEVEL = 11;
 
 /** Marks the stored fingerprint. */
 const FINGERPRINT_TAG = 2 ** 52;
@@ -227,7 +228,7 @@ export function decodeGroupMeta(bytes: Uint8Array): GroupMeta | null {
 
 /** Moves the fingerprint from the end of the stored list to its own field. */
 function withFingerprint(stored: MachineMeta): MachineMeta {
-  if (stored.level < FEATURES.replicaChecks) return stored;
+  if (stored.level < FINGERPRINT_LEVEL) return stored;
   const fingerprint = (stored.flushedBelow.at(-1) ?? 0) - FINGERPRINT_TAG;
   if (fingerprint < 0 || fingerprint >= 2 ** 32) return stored;
   return { ...stored, flushedBelow: stored.flushedBelow.slice(0, -1), fingerprint };

@@ -295,13 +295,6 @@ export function commandRuleFault(rule: string, commands: CommandNames): RuleFaul
   return isPlain ? null : "unknownCommand";
 }
 
-/** True for a rule such as `-cluster|nodes`, which denies a subcommand that has no entry of its own in the table. */
-export function deniesFirstArgument(rule: string, commands: CommandNames): boolean {
-  const [, command = ""] = /^-([^|]+)\|/.exec(rule) ?? [];
-  const spec = commands.named(command);
-  return spec !== null && spec.subcommands === undefined;
-}
-
 const KNOWN_MAX = 1024;
 
 /** Caches parsed rules by their text, because every script of a user carries the same rules. */

@@ -2,7 +2,7 @@
 import type { NodeStatus } from "../../admin/status.ts";
 import { groupBy } from "../../base/group-by.ts";
 
-/** Returns one sentence for each such option. A node of a release before 0.11.0 reports none, and is left out. */
+/** Returns one sentence for each such option.  */
 export function optionWarnings(
   statuses: readonly Pick<NodeStatus, "node" | "options">[],
 ): string[] {

@@ -13,14 +13,10 @@ export interface Progress {
   readonly resumeAfter?: number;
 }
 
-/** Returns a sink's progress with `count` more lost events. `lostMs` is null at feature levels that do not store it. */
-export function withLoss(
-  sink: SinkProgress,
-  count: number,
-  lostMs: WallMillis | null,
-): SinkProgress {
+/** Returns a sink's progress with `count` more lost events.  */
+export function withLoss(sink: SinkProgress, count: number, lostMs: WallMillis): SinkProgress {
   if (count <= 0) return sink;
-  return { ...sink, dropped: sink.dropped + count, ...(lostMs === null ? {} : { lostMs }) };
+  return { ...sink, dropped: sink.dropped + count, lostMs };
 }
 
 /** Returns the last event that all sinks have confirmed. `sequence` is the newest event. */

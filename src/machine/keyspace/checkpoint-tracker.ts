@@ -89,7 +89,7 @@ export class CheckpointTracker {
     const mark = markOf(row);
     this.#storage.rows.store(NOT_STORED, mark);
     if (this.restoreLeftover(row.db, row.row, mark)) return true;
-    const item = loadItem(this.#storage.databases.of(row.db), row, this.#host.level);
+    const item = loadItem(this.#storage.databases.of(row.db), row);
     if (item !== null) item.storedMark = mark;
     return item !== null;
   }

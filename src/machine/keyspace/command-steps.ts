@@ -1,5 +1,5 @@
 /**
- * The steps that data costs in a script or transaction from the feature level `scriptFuel` on, whichever command uses
+ * The steps that data costs in a script or transaction , whichever command uses
  * it. Each is charged at one place that all commands pass. `npm run bench:scripts` checks them against CPU time.
  */
 import { KEY_BYTES_MAX } from "../../base/limits.ts";

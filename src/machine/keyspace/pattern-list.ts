@@ -15,8 +15,8 @@ export function splitPatterns(list: string): string[] {
 }
 
 /**
- * Like {@link splitPatterns}, for options that took one pattern before version 0.7.0. The whole value is the last
- * pattern unless the first one covers it, so `city:Paris,FR:*` still selects the keys that it selected then.
+ * Like {@link splitPatterns}, for options whose value may also be one pattern with a comma. The whole value is the last
+ * pattern unless the first one covers it, so `city:Paris,FR:*` also selects the keys with that prefix.
  */
 export function selectingPatterns(list: string): string[] {
   const patterns = splitPatterns(list);

@@ -41,7 +41,7 @@ export function readMap(keyspace: Keyspace): Reply {
 export function changeMap(keyspace: Keyspace, change: MapChange): Reply {
   const map = storedMap(keyspace);
   const next =
-    mapChangeError(map, change) ?? changedMap(map, withoutForeign(map, change), keyspace);
+    mapChangeError(map, change) ?? changedMap(map, withoutForeign(map, change), keyspace.wallMs);
   if (typeof next === "string") return mapRefusal(next);
   keyspace.documents.set("cluster-map", JSON.stringify(next));
   return next.lastMove;
@@ -52,7 +52,7 @@ export function changePlacement(keyspace: Keyspace, change: PlacementChange): Re
   const stored = storedMap(keyspace);
   const map =
     placementError(stored, edit) ??
-    (edit.kind === "move" ? changedMap(stored, edit, keyspace) : stored);
+    (edit.kind === "move" ? changedMap(stored, edit, keyspace.wallMs) : stored);
   const next = typeof map === "string" ? map : changedPlacement(map, change, keyspace.wallMs);
   if (typeof next === "string") return mapRefusal(next);
   keyspace.documents.set("cluster-map", JSON.stringify(next));

@@ -7,7 +7,6 @@ import type { GroupId, Millis, LogIndex } from "../../base/ids.ts";
 import type { EncodedSlots } from "../../base/key-slots.ts";
 import { keySlot, KeySlots, namespaceOf } from "../../base/key-slots.ts";
 import type { Documents } from "../documents.ts";
-import { storedSlots } from "./stored-slots.ts";
 
 /** A batch of slots that has left the group, and whose transfer has been neither completed nor undone yet. */
 export interface Outgoing {
@@ -134,15 +133,12 @@ export class Ownership {
     return this.#slots.sizeIn(namespaceOf(db)) / HASH_SLOTS;
   }
 
-  /** `level` is the feature level of the entry that makes the change. */
-  change(level: number, changes: Partial<OwnershipFacts>, slots = this.#slots): void {
+  change(changes: Partial<OwnershipFacts>, slots = this.#slots): void {
     this.#facts = { ...this.#facts, ...changes };
     this.#slots = slots;
     const { version, ...rest } = this.#facts;
     // The order of the properties is part of the digest.
-    this.#documents.set("ownership", () =>
-      JSON.stringify({ version, slots: storedSlots(slots, level), ...rest }),
-    );
+    this.#documents.set("ownership", () => JSON.stringify({ version, slots: slots.text, ...rest }));
   }
 
   /** Call this when all rows of a checkpoint have been restored. */

@@ -32,7 +32,7 @@ export interface WaitRecord {
   readonly deadlineMs: Millis;
   /** The group time at which the key of a popped element expires, or 0. */
   readonly endsMs: Millis;
-  /** For a pop that can be undone: its database, command and end of the key, with spaces between them. Since level 17. */
+  /** For a pop that can be undone: its database, command and end of the key, with spaces between them.  A record that was stored below feature level 17 lacks it. */
   readonly pop?: string;
 }
 
@@ -54,7 +54,7 @@ export const WAIT_FIELDS = (fields: RowFields, from: WaitRecord): WaitRecord => 
   ...popProperty(fields.lastText(from.pop ?? "")),
 });
 
-/** An empty property would change the packets of earlier levels. */
+/** An empty property would change the bytes of a packet. */
 export function popProperty(pop: string): Pick<WaitRecord, "pop"> {
   return pop === "" ? {} : { pop };
 }

@@ -1,7 +1,7 @@
 /**
  * TypeScript equivalents of the lock and unlock scripts of Redisson's `RLock`.
  *
- * Older releases run these scripts in Lua and count their steps. The programs therefore run only if the count cannot
+ * In Lua, these scripts count their steps. The programs count none, so they run only if the count cannot
  * affect the result (`ScriptHost.isSmallHashCall`), and need no feature level.
  */
 import { assert } from "../../base/assert.ts";

@@ -30,13 +30,13 @@ export function sealOperation(map: ClusterMap, group: GroupId): Operation {
 }
 
 export function seal(keyspace: Keyspace, { version, closed }: Omit<Seal, "since">): Reply {
-  const { ownership, level, events } = keyspace;
+  const { ownership, events } = keyspace;
   const known = ownership.facts.seal;
   const current =
     known !== undefined && known.version >= version
       ? known
       : { version, closed, since: events.index };
-  if (current !== known) ownership.change(level, { seal: current });
+  if (current !== known) ownership.change({ seal: current });
   const { outgoing } = ownership.facts;
   const slots = ownership.slots.union(new KeySlots(outgoing?.slots ?? ""));
   const isCrossing = outgoing !== null && current.closed.includes(outgoing.to);

@@ -91,7 +91,7 @@ export function firstEntry(text: string): Pick<Seed, "index" | "members"> & { en
 }
 
 export function applySeed(keyspace: Keyspace, text: string, host: OperationHost): Reply {
-  const { documents, ownership, level } = keyspace;
+  const { documents, ownership } = keyspace;
   if (documents.get("cluster-map") !== "") return mapRefusal("a seed needs an empty group");
   const seed = JSON.parse(text) as Seed;
   keyspace.advanceCountersPast(seed.counters);
@@ -102,7 +102,7 @@ export function applySeed(keyspace: Keyspace, text: string, host: OperationHost)
   }
   setStepLimit(keyspace, seed.stepLimit);
   setLevelHold(keyspace, seed.isLevelHeld === true);
-  ownership.change(level, seed.ownership, KeySlots.NONE);
+  ownership.change(seed.ownership, KeySlots.NONE);
   for (const [name, fields] of seed.tenants) writeTenant(keyspace, name, new Map(fields));
   for (const [name, fields] of seed.users) writeUser(keyspace, name, new Map(fields));
   for (const { sha, body, owner } of seed.scripts) {

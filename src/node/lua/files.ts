@@ -1,4 +1,4 @@
-/** Locates the two builds of the Lua interpreter. */
+/** Locates the metered Lua interpreter, and the original from which it is built. */
 import { createHash } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";

@@ -6,9 +6,7 @@ import { wasm } from "./wasm.ts";
 interface Glue {
   readonly allocated: { value: number };
   readonly allocate: Callable;
-  readonly hook: Callable;
   readonly format: Callable;
-  readonly hidesNanSign: { value: number };
   readonly [name: `f${number}`]: Callable;
 }
 
@@ -21,12 +19,11 @@ const F64 = 0x7c;
 /**
  * Wraps the JavaScript callbacks in typed WebAssembly functions, as the function table requires. Also adds the
  * allocator, which wraps `realloc`, counts the requested bytes and calls `exhausted` above the limit, and a wrapper
- * of the number formatter that can give every NaN the same sign.
+ * of the number formatter that gives every NaN the same sign.
  */
 export function instantiateGlue(lua: LuaExports, library: LuaLibrary): Glue {
   const count = library.functions.length;
   const imports: Record<string, unknown> = {
-    hook: library.hooked,
     exhausted: library.allocatedTooMuch,
     free: lua.free,
     realloc: lua.realloc,
@@ -35,28 +32,25 @@ export function instantiateGlue(lua: LuaExports, library: LuaLibrary): Glue {
   for (const [at, call] of library.functions.entries())
     imports[`f${at}`] = call satisfies LuaFunction;
   const cFunction = 0;
-  const hookFunction = 1;
-  const allocatorFunction = 2;
-  const freeFunction = 3;
-  const reallocFunction = 4;
-  const exhaustedFunction = 5;
-  const formatFunction = 6;
+  const allocatorFunction = 1;
+  const freeFunction = 2;
+  const reallocFunction = 3;
+  const exhaustedFunction = 4;
+  const formatFunction = 5;
   const names = [...library.functions.keys()].map((at) => `f${at}`);
   const imported: [string, number][] = [
     ...names.map((name): [string, number] => [name, cFunction]),
-    ["hook", hookFunction],
     ["exhausted", exhaustedFunction],
     ["free", freeFunction],
     ["realloc", reallocFunction],
     ["format", formatFunction],
   ];
-  const hook = count;
-  const exhausted = count + 1;
-  const free = count + 2;
-  const realloc = count + 3;
-  const libraryFormat = count + 4;
-  const allocate = count + 5;
-  const format = count + 6;
+  const exhausted = count;
+  const free = count + 1;
+  const realloc = count + 2;
+  const libraryFormat = count + 3;
+  const allocate = count + 4;
+  const format = count + 5;
   const limit = signed(library.allocationBytesMax);
   // allocate(userData, block, oldSize, newSize)
   // prettier-ignore
@@ -75,7 +69,7 @@ export function instantiateGlue(lua: LuaExports, library: LuaLibrary): Glue {
   // prettier-ignore
   const formatCode = [
     0,                                                         // no locals
-    0x20, 1, 0x20, 1, 0x62, 0x23, 1, 0x71, 0x04, 0x40,         // if number != number and hidesNanSign
+    0x20, 1, 0x20, 1, 0x62, 0x04, 0x40,                        // if number != number
       0x20, 1, 0x99, 0x9a, 0x21, 1, 0x0b,                      //   number = -abs(number)
     0x20, 0, 0x20, 1, 0x20, 2, 0x20, 3, 0x20, 4, 0x20, 5,
     0x10, ...unsigned(libraryFormat), 0x0b,                    // libraryFormat(all arguments)
@@ -85,7 +79,6 @@ export function instantiateGlue(lua: LuaExports, library: LuaLibrary): Glue {
     ...[0x00, 0x61, 0x73, 0x6d, 1, 0, 0, 0],
     ...section(1, [
       signature([I32], [I32]),
-      signature([I32, I32], []),
       signature([I32, I32, I32, I32], [I32]),
       signature([I32], []),
       signature([I32, I32], [I32]),
@@ -97,14 +90,12 @@ export function instantiateGlue(lua: LuaExports, library: LuaLibrary): Glue {
       imported.map(([name, type]) => [...text("env"), ...text(name), 0, type]),
     ),
     ...section(3, [[allocatorFunction], [formatFunction]]),
-    ...section(6, [mutableZero, mutableZero]),
+    ...section(6, [mutableZero]),
     ...section(7, [
       ...names.map((name, at) => [...text(name), 0, ...unsigned(at)]),
-      [...text("hook"), 0, ...unsigned(hook)],
       [...text("allocate"), 0, ...unsigned(allocate)],
       [...text("allocated"), 3, 0],
       [...text("format"), 0, ...unsigned(format)],
-      [...text("hidesNanSign"), 3, 1],
     ]),
     ...section(
       10,

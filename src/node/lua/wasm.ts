@@ -47,4 +47,4 @@ export interface Metering extends LuaFuel {
   takeRequestedBytes(): number;
 }
 
-export type LuaExports = Runtime & LuaApi & (Metering | { readonly getFuel: undefined });
+export type LuaExports = Runtime & LuaApi & Metering;

@@ -8,9 +8,10 @@
  * - Withdrawing it never releases its grant, because a client may learn of the grant with GET and rely on it.
  *
  * Each NX request has its own session, whose id marks the request in operations, waiters and holders. Clients cannot
- * choose such an id, and nodes create one only when the keys' group has the feature level `nxWait`.
+ * choose such an id.
  *
- * From the feature level `nxPlaces` on, a queued NX request is one attempt of a place, see `places.ts`.
+ * A queued NX request is one attempt of a place, see `places.ts`. Only a waiter that was stored below feature level 10
+ * has no place, and is granted directly.
  */
 const SESSION_PREFIX = "nx-";
 
