@@ -5,7 +5,6 @@
  * `node --import tsx bench/micro/script.ts`. The host is a map, so that only the engine is measured.
  */
 import { errorReply, OK, type Reply } from "../../src/base/reply.ts";
-import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { createLuaEngine } from "../../src/machine/script/engine.ts";
 import type { ScriptHost, ScriptRun } from "../../src/machine/script/port.ts";
 import { loadLua } from "../../src/node/load-lua.ts";
@@ -60,9 +59,8 @@ function scriptCase(
     keys: [KEY],
     args: [OWNER],
     readOnly: false,
-    level: FEATURE_LEVEL,
   };
-  const problem = engine.compile(run.sha, body, FEATURE_LEVEL);
+  const problem = engine.compile(run.sha, body);
   if (problem !== null) throw new Error(problem.text);
   const { reply } = engine.run(run, host);
   if (reply !== expected) throw new Error(`${name} answered ${String(reply)}`);

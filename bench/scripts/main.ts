@@ -1,6 +1,5 @@
 /** `npm run bench:scripts`: runs the search of `search.ts`. Exits with 1 after a crash, a stall or a difference. */
 import { parseArgs } from "node:util";
-import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { describe } from "../../test/script/generator/programs.ts";
 import type { SearchOptions } from "./search.ts";
 import { search } from "./search.ts";
@@ -9,7 +8,6 @@ const USAGE = `npm run bench:scripts -- [options]
 
   --seconds <n>    CPU time of the search (default 60)
   --seed <text>    seed of the generator (default 1)
-  --level <n>      feature level (default ${FEATURE_LEVEL})
   --only <regex>   tests only the matching functions and commands, such as 'cjson|^ZADD'
   --node <binary>  compares results with a cold engine on this Node.js; may be repeated
                    (default: the running one)`;
@@ -20,16 +18,13 @@ function readOptions(): SearchOptions {
       options: {
         seconds: { type: "string", default: "60" },
         seed: { type: "string", default: "1" },
-        level: { type: "string", default: String(FEATURE_LEVEL) },
         only: { type: "string", default: "" },
         node: { type: "string", multiple: true, default: [process.execPath] },
       },
     });
-    const [seconds, level] = [Number(values.seconds), Number(values.level)];
+    const seconds = Number(values.seconds);
     if (!(seconds > 0)) throw new Error("--seconds must be a positive number");
-    if (!Number.isInteger(level) || level < 0 || level > FEATURE_LEVEL)
-      throw new Error(`--level must be 0 to ${FEATURE_LEVEL}`);
-    return { seconds, level, seed: values.seed, only: new RegExp(values.only), nodes: values.node };
+    return { seconds, seed: values.seed, only: new RegExp(values.only), nodes: values.node };
   } catch (thrown) {
     console.error(`${String(thrown)}\n\n${USAGE}`);
     return process.exit(2);

@@ -14,7 +14,6 @@ import { OtherNode } from "../../test/script/generator/other-node.ts";
 export interface SearchOptions {
   readonly seconds: number;
   readonly seed: string;
-  readonly level: number;
   /** Selects functions, operators and commands by name. */
   readonly only: RegExp;
   /** The Node.js binaries whose results are compared with those of this process. */
@@ -79,14 +78,14 @@ function runOrStall(run: (clock: () => number) => Result): Result {
 }
 
 export async function search(
-  { seconds, seed, level, only, nodes }: SearchOptions,
+  { seconds, seed, only, nodes }: SearchOptions,
   progress: (line: string) => void,
 ): Promise<SearchReport> {
   const random = new Prng(seed);
   let engine: ScriptEngine = await newEngine();
   const others = nodes.map((binary) => new OtherNode(binary));
   const run = (program: Program): Result =>
-    runOrStall((clock) => runProgram(engine, program, level, clock));
+    runOrStall((clock) => runProgram(engine, program, { clock }));
   const medianMs = (program: Program): number =>
     [0, 1, 2].map(() => run(program).cpuMs).sort((a, b) => a - b)[1] ?? 0;
   let candidates = (await programMakers())
@@ -119,7 +118,7 @@ export async function search(
       if (others.length > 0 && random.chance(1, COMPARED_ONE_IN)) {
         compared += 1;
         const node = random.pick(others);
-        const { digest, reply } = await node.run(program, level);
+        const { digest, reply } = await node.run(program);
         if (digest !== result.digest)
           throw new Error(`${node.binary} differs: ${reply}, not ${result.reply}`);
       }

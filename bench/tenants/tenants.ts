@@ -313,7 +313,7 @@ async function logIn(cluster: PaxlockCluster, id: number, user: string): Promise
   return client;
 }
 
-/** Retries while a new cluster agrees on its feature level. */
+/** Retries while a new cluster starts. */
 async function command(client: RespClient, ...args: readonly (string | number)[]): Promise<void> {
   for (let attempts = 1; ; attempts += 1) {
     const reply = await client.call(...args);

@@ -9,7 +9,6 @@ import { machineCommands } from "../../src/commands/machine-commands.ts";
 import type { Plan } from "../../src/commands/plan.ts";
 import type { ServerPort } from "../../src/commands/server-port.ts";
 import { commandNamed, planCommand } from "../../src/commands/table.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { evalOperation } from "../../src/machine/operation.ts";
 import { isWrite } from "../../src/machine/operations/table.ts";
@@ -119,25 +118,12 @@ suite("commands/acl", (test) => {
     assert.equal(allowed("-@all +cluster|nodes +cluster|slots -cluster|nodes"), ["slots"]);
   });
 
-  test("during an upgrade, a rule that older nodes would misread is refused and changes nothing", () => {
-    const users = new Users({ level: FEATURES.redisAclRules - 1 });
+  test("read and write rules for one pattern merge ", () => {
+    const users = new Users();
+    users.run("ACL SETUSER ann %R~p ~q");
+    users.run("ACL SETUSER ann %W~p %R~q");
 
-    const refused = textOf(users.run("ACL SETUSER ann on -cluster|nodes"));
-    assert.match(String(refused), /^TRYAGAIN the ACL rule '-cluster\|nodes' needs a newer release/);
-    assert.is(users.run("ACL GETUSER ann"), null);
-    assert.is(textOf(users.run("ACL SETUSER ann +@all -debug -client|pause +latency")), "OK");
-  });
-
-  test("read and write rules for one pattern merge from their feature level on", () => {
-    const keysAt = (level: number): string | undefined => {
-      const users = new Users({ level });
-      users.run("ACL SETUSER ann %R~p ~q");
-      users.run("ACL SETUSER ann %W~p %R~q");
-      return findUser("ann", users.server)?.access.keys;
-    };
-
-    assert.is(keysAt(FEATURES.redisAclRules), "~p ~q");
-    assert.is(keysAt(FEATURES.redisAclRules - 1), "%R~p ~q %W~p %R~q");
+    assert.is(findUser("ann", users.server)?.access.keys, "~p ~q");
   });
 
   test("random rules keep their meaning when they are formatted and parsed again", () => {
@@ -270,16 +256,6 @@ suite("commands/acl", (test) => {
       /^LIMIT a user of \d+ bytes/,
     );
     assert.is(textOf(users.run("ACL SETUSER more")), "OK");
-  });
-
-  test("ACL SETUSER returns TRYAGAIN below its feature level", () => {
-    const users = new Users({ level: 1 });
-
-    assert.match(
-      String(textOf(users.run("ACL SETUSER ann on"))),
-      /^TRYAGAIN users and tenants can be set/,
-    );
-    assert.equal(users.machine.inspect.userNames(), []);
   });
 
   test("an enabled user can log in with any of its passwords, and failed logins appear in ACL LOG", () => {

@@ -185,14 +185,6 @@ suite("commands/blocking-pop", (test) => {
     assert.equal([state(rig.machine, "a", 1), state(rig.machine, "b", 2)], ["unknown", null]);
   });
 
-  test("blocking pops are unknown commands below their feature level", () => {
-    const rig = new WaitingRig({ level: 1 });
-    assert.match(
-      String(rig.ask("a", "blpop k 0")),
-      /^ERR unknown command 'blpop', with args beginning with: 'k' '0'/,
-    );
-  });
-
   const key = fc.constantFrom("k", "l", "m");
   const line = fc.oneof(
     fc.tuple(fc.constantFrom("rpush", "lpush"), key, fc.constantFrom("1", "2")),

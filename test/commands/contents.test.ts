@@ -208,8 +208,6 @@ suite("commands/contents", (test) => {
     assert.is(textOf(rig.run("zrank", "z", "a", "withscores")), "ERR syntax error");
     const surplus = "ERR wrong number of arguments for 'zrank' command";
     assert.is(textOf(rig.run("zrank", "z", "a", "withscore", "x")), surplus);
-    const old = new CommandRig({ level: 1 });
-    assert.equal(old.runAll(["zadd", "z", "1", "a"], ["zrank", "z", "a", "withscore"]), [1, 0]);
   });
 
   test("the total size of the values that a script replaces is limited", () => {

@@ -13,7 +13,6 @@ import { ALL, planCommand } from "../../src/commands/table.ts";
 import type { LoadInput } from "../../src/config/load.ts";
 import { loadConfiguration } from "../../src/config/load.ts";
 import { Settings } from "../../src/config/settings.ts";
-import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { evalOperation } from "../../src/machine/operation.ts";
 import { isWrite } from "../../src/machine/operations/table.ts";
@@ -29,7 +28,7 @@ const SPECS = ALL.flatMap((spec) => [spec, ...(spec.subcommands ?? [])]);
 const NODE: ClientNode = { node: 1, host: "a", ports: new Map([["cluster", 1]]) };
 
 /** The parts of the status that PAXOS.NEWID reads. */
-const STATUS = { nodes: [], groups: [{ featureLevel: FEATURE_LEVEL }] } as unknown as NodeStatus;
+const STATUS = { nodes: [] } as unknown as NodeStatus;
 
 const SERVER = fakeServer({ groups: 1, sha1: sha1Hex, status: () => STATUS });
 

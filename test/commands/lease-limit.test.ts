@@ -3,7 +3,6 @@ import * as assert from "uvu/assert";
 import { Prng } from "../../src/base/prng.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import { suite } from "../support/suite.ts";
 import type { FakeSession } from "./fakes.ts";
 import { textOf } from "./fakes.ts";
@@ -25,8 +24,8 @@ const inTransaction: Batch = (node, session, lines) => {
 
 const alone: Batch = (node, session, [line = ""]) => node.run(line, session);
 
-function limited(level: number = FEATURES.finalLeases): [Cluster, FakeSession] {
-  const node = new Cluster({ level });
+function limited(): [Cluster, FakeSession] {
+  const node = new Cluster();
   return [node, node.tenant("team", `LEASE ${LEASE_MS}`)];
 }
 
@@ -118,8 +117,6 @@ suite("commands/lease-limit", (test) => {
     assert.is(node.run("EXISTS job", team), 0);
     for (const line of [`${latch} 1`, `${latch} owner PX 120000`])
       assert.match(node.text(line, team), /^LIMIT/);
-    const [old, oldTeam] = limited(FEATURES.finalLeases - 1);
-    assert.match(old.text(`${latch} 1 PX 120000`, oldTeam), /^LIMIT/);
   });
 
   test("a script in a transaction may leave the TTL to a later command", () => {
@@ -158,16 +155,5 @@ suite("commands/lease-limit", (test) => {
       counts[isError(reply) ? "rejected" : "accepted"] += 1;
     }
     assert.ok(counts.accepted > 100 && counts.rejected > 100);
-  });
-
-  test("below the feature level, each command is checked at once, and a rejection changes nothing", () => {
-    for (const [take, expire, look] of TWO_STEPS) {
-      const [node, team] = limited(FEATURES.finalLeases - 1);
-      node.run(take, team);
-      assert.match(node.text(expire, team), /^LIMIT .* renew it$/);
-      assert.is(Number(node.run(look, team)), -1);
-      for (const batch of [inScript, inTransaction])
-        assert.ok(isError(batch(node, team, ["SET k v", "PEXPIRE k 10"])));
-    }
   });
 });

@@ -2,7 +2,6 @@
 import * as assert from "uvu/assert";
 import { isError } from "../../src/base/reply.ts";
 import { sha1Hex } from "../../src/base/sha1.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { localEntry } from "../machine/machine-fixture.ts";
 import { suite } from "../support/suite.ts";
@@ -10,8 +9,6 @@ import type { FakeSession } from "./fakes.ts";
 import { fakeSession } from "./fakes.ts";
 import { Cluster } from "./tenant-fixture.ts";
 import { messagesOf } from "../support/events.ts";
-
-const BEFORE = { level: FEATURES.limitRollback - 1 };
 
 /** Takes a lock as Redisson does: first the hash, then its lease. */
 function take(then: string): string[] {
@@ -87,20 +84,18 @@ suite("commands/limit-rollback", (test) => {
       assert.is(cluster.text(run("1"), team), "OK");
       assert.match(cluster.text(run("1").with(4, "third"), team), /^QUOTA/);
     }
-    for (const level of [FEATURES.limitRollback, BEFORE.level]) {
-      const cluster = new Cluster({ level });
-      for (const key of ["job", "other"]) cluster.run(`HSET ${key} me 1`);
-      const { machine, nowMs, wallMs } = cluster;
-      const aboveLimit = (marker: string): string => {
-        const operation = evaluation(release, ["job", "released"], marker);
-        const entry = localEntry({ level, nowMs, wallMs, operations: [operation] });
-        return JSON.stringify(
-          machine.apply({ ...entry, stateBytesMax: 300 }, machine.appliedIndex + 1),
-        );
-      };
-      assert.match(aboveLimit("x".repeat(500)), "OOM");
-      assert.match(aboveLimit("1"), level === BEFORE.level ? "OOM" : "OK");
-    }
+    const cluster = new Cluster();
+    for (const key of ["job", "other"]) cluster.run(`HSET ${key} me 1`);
+    const { machine, nowMs, wallMs } = cluster;
+    const aboveLimit = (marker: string): string => {
+      const operation = evaluation(release, ["job", "released"], marker);
+      const entry = localEntry({ nowMs, wallMs, operations: [operation] });
+      return JSON.stringify(
+        machine.apply({ ...entry, stateBytesMax: 300 }, machine.appliedIndex + 1),
+      );
+    };
+    assert.match(aboveLimit("x".repeat(500)), "OOM");
+    assert.match(aboveLimit("1"), "OK");
   });
 
   test("an error that also exists in Redis does not roll back earlier writes, whatever its text", () => {
@@ -151,14 +146,5 @@ suite("commands/limit-rollback", (test) => {
     cluster.pass(20);
     const replies = exec(cluster, fakeSession(), "SET k v", script, "EXISTS job", script);
     assert.match(replies, /,1,0,1\]$/);
-  });
-
-  test("below the feature level, the earlier writes of scripts and transactions stay", () => {
-    const cluster = new Cluster(BEFORE);
-    const team = cluster.tenant("team", "LEASE 60000");
-    assert.match(cluster.text(LONG_LEASE, team), /^LIMIT .* script: /);
-    assert.is(cluster.run("DEL job", team), 1);
-    assert.not.match(exec(cluster, team, "HSET job me 1", "PEXPIRE job 120000"), "EXECABORT");
-    assert.is(cluster.run("PTTL job", team), -1);
   });
 });

@@ -2,7 +2,7 @@
 import * as assert from "uvu/assert";
 import { FIRST_TENANT_DATABASE } from "../../src/base/limits.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
+import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { asking } from "../machine/locks/lock-rig.ts";
 import { suite } from "../support/suite.ts";
 import { CommandRig } from "./command-rig.ts";
@@ -44,12 +44,11 @@ suite("commands/lock-token", (test) => {
     assert.match(String(textOf(rig.run("lock.token", "h", "owner", "f"))), /^WRONGTYPE/);
   });
 
-  test("scripts, those of tenants too, can use OWNER from its feature level on", () => {
+  test("scripts, those of tenants too, can use OWNER ", () => {
     const args = ["lock.token", "k", "owner", "me"];
     for (const db of [0, FIRST_TENANT_DATABASE]) {
-      assert.is(machineCommands.parse(args, db, FEATURES.tokenOfOwner).kind, "operation");
-      assert.is(machineCommands.parse(args, db, FEATURES.tokenOfOwner - 1).kind, "reply");
-      assert.is(machineCommands.parse(args.slice(0, 2), db, FEATURES.tenants).kind, "operation");
+      assert.is(machineCommands.parse(args, db, FEATURE_LEVEL).kind, "operation");
+      assert.is(machineCommands.parse(args.slice(0, 2), db, FEATURE_LEVEL).kind, "operation");
     }
   });
 });

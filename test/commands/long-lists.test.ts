@@ -57,13 +57,6 @@ suite(
       assert.equal(withList(LIST_ELEMENTS_MAX).runAll(["del", "l"], ["incr", "done"]), [1, 1]);
     });
 
-    test("at level 1, a list cannot grow beyond the scan limit", () => {
-      const rig = withList(LIST_SCANNED_MAX, "", new CommandRig({ level: 1 }));
-      assert.match(String(textOf(rig.run("lpush", "l", ""))), /^LIMIT a list of 1048600 bytes/);
-      assert.is(rig.run("copy", "l", "m"), 1);
-      assert.is(rig.run("lrem", "l", "0", ""), LIST_SCANNED_MAX);
-    });
-
     test("commands that scan a whole list are rejected while the list is long", () => {
       const rig = withList(LIST_SCANNED_MAX + 1);
       const scans = ["lrange l 0 -1", "lpos l a", "lrem l 0 a", "linsert l after a b", "copy l m"];

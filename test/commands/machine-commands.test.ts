@@ -4,7 +4,6 @@ import { machineCommands } from "../../src/commands/machine-commands.ts";
 import { KEY_BYTES_MAX } from "../../src/base/limits.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import type { ScriptCommand } from "../../src/machine/script/port.ts";
-import type { Reply } from "../../src/base/reply.ts";
 import { suite } from "../support/suite.ts";
 import { textOf, words } from "./fakes.ts";
 
@@ -43,16 +42,12 @@ suite("commands/machine-commands", (test) => {
     assert.is(read.kind === "reply" && read.write, undefined);
   });
 
-  test("the error for an unknown command names it, except at feature level 0", () => {
+  test("the error for an unknown command names it", () => {
     const text = "ERR Unknown Redis command called from script";
     assert.is(errorOf("XADD k 0"), `${text}: 'XADD'`);
     assert.is(errorOf("client foo"), `${text}: 'client foo'`);
     assert.is(errorOf(`${"x".repeat(200)}`), `${text}: '${"x".repeat(128)}'`);
     assert.is(errorOf("unwatch"), "ERR This Redis command is not allowed from script");
-    for (const line of ["BLPOP k 0", "HSET k f v", "client foo", "unwatch", "unwatch k"]) {
-      const { reply } = machineCommands.parse(words(line), 0, 0) as { readonly reply: Reply };
-      assert.is(textOf(reply), text, line);
-    }
   });
 
   test("errors have the texts of Redis 7.2 for scripts", () => {

@@ -4,9 +4,6 @@ import type { Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";
 import type { NodeStatus } from "../../src/admin/status.ts";
 import { readStatus, statusReply } from "../../src/admin/status.ts";
-import { NEW_ID_NEEDS_UPGRADE } from "../../src/commands/error-replies.ts";
-import type { Plan } from "../../src/commands/plan.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import { suite } from "../support/suite.ts";
 import { fakeServer, fakeSession, plan, replyOf, textOf } from "./fakes.ts";
 import type { GroupStatistics } from "../../src/commands/statistics.ts";
@@ -96,19 +93,14 @@ suite("commands/paxos", (test) => {
     assert.match(health({ leader: 0, refusesWrites: true }), /^MISCONF /);
   });
 
-  test("PAXOS.NEWID avoids removed nodes' IDs, and waits for the feature level", () => {
-    const second = (featureLevel: number): Plan => {
-      const groups = STATUS.groups.map((group) => ({ ...group, featureLevel }));
-      const server = fakeServer({ status: () => ({ ...STATUS, groups }), metNodes: () => [9] });
-      const planned = plan("PAXOS.NEWID a-1", fakeSession(), server);
-      return planned.kind === "steps" ? planned.next(0) : planned;
-    };
-    const ready = second(FEATURES.newNodeIds);
+  test("PAXOS.NEWID avoids removed nodes' IDs", () => {
+    const server = fakeServer({ status: () => STATUS, metNodes: () => [9] });
+    const planned = plan("PAXOS.NEWID a-1", fakeSession(), server);
+    const ready = planned.kind === "steps" ? planned.next(0) : planned;
     assert.equal(ready.kind === "steps" && ready.first.operation, {
       ...{ kind: "new-node-id", requestId: "a-1", above: 9 },
       members: STATUS.nodes.map(({ node }) => node),
     });
-    assert.equal(second(FEATURES.newNodeIds - 1), { kind: "reply", reply: NEW_ID_NEEDS_UPGRADE });
     assert.match(errorOf("PAXOS.NEWID a\n7"), "a request ID has 1 to 64");
   });
 

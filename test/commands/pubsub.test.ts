@@ -7,11 +7,10 @@ import {
   PATTERN_BYTES_MAX,
   VALUE_BYTES_MAX,
 } from "../../src/base/limits.ts";
-import type { Reply } from "../../src/base/reply.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import { matchesChannel, subscriptionsReply } from "../../src/commands/redis/pubsub.ts";
 import type { PubSubPort, Subscriptions } from "../../src/commands/server-port.ts";
-import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
+import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { suite } from "../support/suite.ts";
 import type { FakeServer } from "./fakes.ts";
 import { fakeServer, fakeSession, plan, replyOf, textOf } from "./fakes.ts";
@@ -160,11 +159,7 @@ suite("commands/pubsub", (test) => {
     assert.equal(parse("publish", "", ""), { kind: "publish", channel: "", message: "" });
     const sharded = { kind: "publish", channel: "a", message: "m", sharded: true };
     assert.equal(parse("spublish", "a", "m"), sharded);
-    const before = machineCommands.parse(["spublish", "a", "m"], 0, FEATURES.shardChannels - 1);
-    assert.match(
-      String(textOf((before as { readonly reply: Reply }).reply)),
-      /^ERR Unknown Redis command called from script: 'spublish/,
-    );
+
     assert.match(
       String(parse("publish", "__lock@0__:a", "x")),
       /^ERR channels that begin with __lock@ /,

@@ -5,11 +5,10 @@ import { LOADED_SCRIPTS_MAX, TENANT_LOADED_SCRIPTS_MAX } from "../../src/base/li
 import type { Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";
 import { sha1Hex } from "../../src/base/sha1.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import { memoryCeiling, movedGroupBytesMax, tenantCeiling } from "../../src/machine/state-bytes.ts";
 import { suite } from "../support/suite.ts";
 import type { FakeSession } from "./fakes.ts";
-import { fakeSession, textOf } from "./fakes.ts";
+import { fakeSession } from "./fakes.ts";
 import { Cluster, engine } from "./tenant-fixture.ts";
 import type { Request, WayOfLocking } from "./ways-of-locking.ts";
 import { WAYS_OF_LOCKING, writes } from "./ways-of-locking.ts";
@@ -277,17 +276,5 @@ suite("commands/release at limits", (test) => {
     assert.not(client.accepts(writes("del job", "pexpire other 600000")));
     assert.ok(client.accepts(writes("hincrby job me -1", "pexpire job 30000")));
     assert.ok(client.accepts(writes("rpush wake 1", "pexpire wake 1000", "del job")));
-  });
-
-  test("below the feature level, each write is checked and the script cache stays full", () => {
-    const level = FEATURES.releaseReserve - 1;
-    const client = new Client({ node: { level, scripts, stateBytesMax: 2_000 } });
-    client.send("SET count 9");
-    client.fill();
-    assert.not(client.accepts(writes("rpush wake 1", "del filler:1")));
-    assert.not(client.accepts("INCR count"));
-    assert.not(client.accepts("RPUSH permits 1"));
-    client.loadScripts(LOADED_SCRIPTS_MAX);
-    assert.match(String(textOf(client.send(writes("del count")))), "SCRIPT FLUSH");
   });
 });

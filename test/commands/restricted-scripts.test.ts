@@ -1,7 +1,6 @@
 /** A tenant pays only for scripts that reach the step limit. */
 import * as assert from "uvu/assert";
 import { RESTRICTED_SCRIPT_MS, RESTRICTED_SCRIPTS_MAX } from "../../src/base/limits.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import { suite } from "../support/suite.ts";
 import { Cluster } from "./tenant-fixture.ts";
 
@@ -74,13 +73,5 @@ suite("commands/restricted scripts", (test) => {
     assert.match(read(), "exceeded");
     assert.match(read(), "QUOTA");
     assert.is(cluster.machine.digest(), digest);
-  });
-
-  test("a debt from an older feature level ends with the upgrade", () => {
-    const old = new Cluster({ level: FEATURES.restrictedScripts - 1 });
-    const loud = old.tenant("loud", "RATE 1");
-    old.run(loop(ENDLESS), loud);
-    assert.match(old.text(loop(LONG), loud), /^QUOTA/);
-    assert.is(old.restarted().run(loop(LONG), loud), 1);
   });
 });

@@ -106,21 +106,6 @@ suite("commands/run", (test) => {
     assert.is(textOf(rig.run("incrbyfloat", "many", "1")), WRONG_TYPE);
   });
 
-  test("a command is unknown until all nodes know it, whoever proposed it", () => {
-    const rig = new CommandRig({ level: 0 });
-    const text = "ERR unknown command 'incrbyfloat', with args beginning with: 'k' '1' ";
-    assert.is(textOf(rig.run("incrbyfloat", "k", "1")), text);
-    assert.is(rig.run("get", "k"), null);
-    assert.is(rig.run("getrange", "k", "0", "1"), "");
-  });
-
-  test("SPOP is an unknown command at feature level 1", () => {
-    const rig = new CommandRig({ level: 1 });
-    rig.run("sadd", "s", "a");
-    assert.match(String(textOf(rig.run("spop", "s"))), /^ERR unknown command 'spop'/);
-    assert.is(rig.run("scard", "s"), 1);
-  });
-
   test("an unknown command in a log entry returns an error", () => {
     const rig = new CommandRig();
     const command = {

@@ -4,7 +4,6 @@ import { OPERATION_BYTES_MAX, VALUE_BYTES_MAX } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { CROSS_SLOT } from "../../src/commands/error-replies.ts";
 import type { Plan } from "../../src/commands/plan.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import { suite } from "../support/suite.ts";
 import { fakeServer, fakeSession, plan, replyOf, textOf } from "./fakes.ts";
 
@@ -169,10 +168,8 @@ suite("commands/server", (test) => {
     assert.is(plan(["script", "exists", largest]).kind, "every-group");
   });
 
-  test("SCRIPT EXISTS is answered locally in a transaction, and below its feature level", () => {
+  test("SCRIPT EXISTS is answered locally in a transaction", () => {
     const line = `script exists ${"A".repeat(40)} b`;
-    const older = { ...fakeServer(), featureLevel: () => FEATURES.leaderKnowsScripts - 1 };
-    assert.equal(replyOf(line, fakeSession(), older), [1, 0]);
 
     const session = fakeSession();
     for (const each of ["multi", line]) plan(each, session);

@@ -4,7 +4,7 @@ import * as assert from "uvu/assert";
 import { OPERATION_STEPS_MAX, RAISED_OPERATION_STEPS_MAX } from "../../src/base/limits.ts";
 import { OK } from "../../src/base/reply.ts";
 import { storedMap } from "../../src/machine/moves/map-operations.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
+import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { MachineState } from "../../src/machine/machine-state.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { encodeSeed, firstEntry } from "../../src/machine/split/seed.ts";
@@ -124,23 +124,13 @@ suite(
 
     test("the first group of a cluster that splits off gets the limit", () => {
       const { keyspace } = new MachineState({});
-      keyspace.level = FEATURES.stepLimit;
+      keyspace.level = FEATURE_LEVEL;
       setStepLimit(keyspace, DOUBLE);
       const seed = encodeSeed(keyspace, { map: storedMap(keyspace), members: [], scripts: [] });
       const group = new Group(0);
 
       assert.equal(group.apply(...firstEntry(seed).entry.operations), OK);
       assert.is(group.apply(operation()), DOUBLE);
-    });
-
-    test("below the feature level, the command is rejected and the errors do not name it", () => {
-      const level = FEATURES.stepLimit - 1;
-      const node = new Cluster({ level });
-
-      assert.match(node.text(`PAXOS.STEPLIMIT ${DOUBLE}`), /^TRYAGAIN/);
-      assert.match(JSON.stringify(node.apply(operation(String(DOUBLE)))), /unknown command/);
-      assert.match(node.text(LOOP), /5000000 steps; all its effects were undone$/);
-      assert.match(longTransaction(node), /has no effect; split it"/);
     });
   },
   { timeoutMs: 120_000 },

@@ -74,17 +74,7 @@ function checkReply(reply: Reply): void {
   assert.not.match(reply.text, /[\r\n]/);
 }
 
-/** Commands of the first release need no feature level. */
-const FIRST_LEVEL = 0;
-
 suite("commands/table", (test) => {
-  test("each logged data command declares the feature level that introduced it", () => {
-    for (const { name, run, level } of everySpec) {
-      if (run === undefined) continue;
-      assert.ok(level !== undefined && level >= FIRST_LEVEL && level <= FEATURE_LEVEL, name);
-    }
-  });
-
   test("no LOCK or PAXOS command has a future version in its since field", () => {
     const own = everySpec.filter(({ name }) => /^(lock|paxos)\./.test(name));
     assert.ok(own.length > 20);

@@ -4,7 +4,6 @@ import { TENANTS_MAX } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import { planCommand } from "../../src/commands/table.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import { Disk } from "../machine/machine-fixture.ts";
 import { suite } from "../support/suite.ts";
 import { fakeSession } from "./fakes.ts";
@@ -43,18 +42,15 @@ suite("commands/tenant", (test) => {
   });
 
   test("a redefined user leaves its tenant only by a rule that says so", () => {
-    const { resetKeepsTenant } = FEATURES;
-    for (const [level, rules, holder] of [
-      [resetKeepsTenant, "reset", "orders"],
-      [resetKeepsTenant, "off RESET reset", "orders"],
-      [resetKeepsTenant, "tenant=billing reset", "billing"],
-      [resetKeepsTenant, "reset tenant=billing", "billing"],
-      [resetKeepsTenant, "reset tenant=", null],
-      [resetKeepsTenant, "tenant= reset", null],
-      [resetKeepsTenant - 1, "RESET", null],
-      [resetKeepsTenant - 1, "reset tenant=orders", "orders"],
+    for (const [rules, holder] of [
+      ["reset", "orders"],
+      ["off RESET reset", "orders"],
+      ["tenant=billing reset", "billing"],
+      ["reset tenant=billing", "billing"],
+      ["reset tenant=", null],
+      ["tenant= reset", null],
     ] as const) {
-      const cluster = new Cluster({ level });
+      const cluster = new Cluster();
       for (const name of ["orders", "billing"])
         cluster.run(`SET job ${name}`, cluster.tenant(name));
       assert.is(cluster.text(`ACL SETUSER orders-user ${rules} on >x ~* &* +@all`), "OK");

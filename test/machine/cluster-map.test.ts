@@ -15,9 +15,7 @@ function groupsAfterFounding(nodes: number): number {
     voter: true,
   }));
   const change = { kind: "found", groups: 2, members } as const;
-  return foundedGroups(
-    changedMap(map as ClusterMap, change, { wallMs: 0, level: 17 }) as ClusterMap,
-  );
+  return foundedGroups(changedMap(map as ClusterMap, change, 0) as ClusterMap);
 }
 
 suite("machine/cluster-map", (test) => {

@@ -6,6 +6,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import fc from "fast-check";
 import * as assert from "uvu/assert";
+import { errorReply } from "../../src/base/reply.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import { lookup } from "../../src/commands/table.ts";
 import type { MachineCommands } from "../../src/machine/script/port.ts";
@@ -27,10 +28,13 @@ const meant = new Map([
   ["return {big_number='123'}", "a reply has no kind for it: the digits come as a string in RESP3"],
 ]);
 
-/** Uses the level 0 error for an unknown command, which omits the command's name as Redis does. */
+/** Omits the name from the error for an unknown command, as Redis does. */
 const commands: MachineCommands = {
   execute: machineCommands.execute,
-  parse: (args, db, level) => machineCommands.parse(args, db, lookup(args) === null ? 0 : level),
+  parse: (args, db, level) =>
+    lookup(args) === null
+      ? { kind: "reply", reply: errorReply("ERR Unknown Redis command called from script") }
+      : machineCommands.parse(args, db, level),
 };
 
 /** Returns both raw replies, Paxlock's first. */

@@ -3,7 +3,6 @@
 import * as assert from "uvu/assert";
 import { SCRIPT_STEPS_MAX } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
-import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
 import type { ScriptHost } from "../../src/machine/script/port.ts";
 import { suite } from "../support/suite.ts";
 import { breaches, nested } from "./extreme-scripts.ts";
@@ -91,22 +90,6 @@ suite(
       assert.equal(reply, ["X", "nil", 0, "function", null]);
     });
 
-    test("scripts replayed from an old log see neither cmsgpack nor struct, even when interleaved with newer scripts", async () => {
-      const engine = await newEngine();
-      const before = FEATURES.packing - 1;
-      for (const name of ["cmsgpack", "struct"]) {
-        const body = `return type(${name}.pack)`;
-        const at = (level: number): Reply =>
-          engine.run(
-            { sha: shaOf(body), body, keys: [], args: [], readOnly: false, level },
-            new RecordingHost(),
-          ).reply;
-        assert.is(at(FEATURE_LEVEL), "function");
-        assert.match(JSON.stringify(at(before)), `nonexistent global variable '${name}'`);
-        assert.is(at(FEATURE_LEVEL), "function");
-      }
-    });
-
     test("scripts see no memory addresses, and no iteration order depends on one", async () => {
       const engine = await newEngine();
       const show =
@@ -123,18 +106,6 @@ suite(
           body: `for k in pairs({a = 1, [${key}] = 2}) do end`,
         });
         assert.match(JSON.stringify(refused), "not deterministic", key);
-      }
-    });
-
-    test("at an older feature level, math.random raises the error of earlier releases", async () => {
-      const engine = await newEngine();
-      for (const body of ["return math.random()", "math.randomseed(1)"]) {
-        const level = FEATURES.scriptRandom - 1;
-        const run = { sha: shaOf(body), body, keys: [], args: [], readOnly: false, level };
-        assert.match(
-          JSON.stringify(engine.run(run, new RecordingHost()).reply),
-          "user_script:1: math.random and math.randomseed are not available: a script runs alike on every replica. Pass random values in ARGV",
-        );
       }
     });
 
@@ -222,17 +193,14 @@ suite(
     test("a body that does not compile is refused at once, with Redis's text", async () => {
       const engine = await newEngine();
 
-      assert.is(engine.compile(shaOf("return 1"), "return 1", FEATURE_LEVEL), null);
+      assert.is(engine.compile(shaOf("return 1"), "return 1"), null);
       assert.is(
-        engine.compile(shaOf("x = = 1"), "x = = 1", FEATURE_LEVEL)?.text,
+        engine.compile(shaOf("x = = 1"), "x = = 1")?.text,
         "ERR Error compiling script (new function): user_script:1: unexpected symbol near '='",
       );
-      assert.is(
-        engine.compile(shaOf("#!lua"), "#!lua", FEATURE_LEVEL)?.text,
-        "ERR Invalid script shebang",
-      );
+      assert.is(engine.compile(shaOf("#!lua"), "#!lua")?.text, "ERR Invalid script shebang");
       const big = `return '${"x".repeat(4_000_000)}'`;
-      assert.match(engine.compile(shaOf(big), big, FEATURE_LEVEL)?.text ?? "compiled", "");
+      assert.match(engine.compile(shaOf(big), big)?.text ?? "compiled", "");
     });
 
     test("an exception in the host propagates, even through pcall", async () => {

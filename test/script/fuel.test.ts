@@ -1,7 +1,6 @@
 /** The metered interpreter ends every script in time, and at the same point on every replica. */
 // runner: slow
 import * as assert from "uvu/assert";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import { createLuaEngine } from "../../src/machine/script/engine.ts";
 import type { LuaModule } from "../../src/machine/script/lua-module.ts";
 import { suite } from "../support/suite.ts";
@@ -15,8 +14,8 @@ const engine = await newEngine();
 /** A tenant's limit, which ends a script sooner than the general one. */
 const TENANT = { call: (): null => null, tenantStepsMax: 1_000_000 };
 
-function replyOf(body: string, level: number = FEATURES.scriptFuel): string {
-  return runProgram(engine, scriptProgram("", body), level).reply;
+function replyOf(body: string): string {
+  return runProgram(engine, scriptProgram("", body)).reply;
 }
 
 suite(
@@ -34,13 +33,11 @@ suite(
         "string.find(('a'):rep(300), ('a?'):rep(300))",
         "local t = {[{}] = 1} for i = 1, 15 do t = {t} end cmsgpack.pack(t)",
       ]) {
-        for (const level of [FEATURES.scriptFuel - 1, FEATURES.scriptFuel]) {
-          assert.match(
-            replyOf(`local function f() ${action} end return {xpcall(f, f)}`, level),
-            /error in error handling|exceeded/,
-            action,
-          );
-        }
+        assert.match(
+          replyOf(`local function f() ${action} end return {xpcall(f, f)}`),
+          /error in error handling|exceeded/,
+          action,
+        );
       }
     });
 
@@ -94,19 +91,17 @@ suite(
     });
 
     test("a script whose compiled code barely fits in the memory gets a reply", () => {
-      for (const level of [FEATURES.scriptFuel - 1, FEATURES.scriptFuel]) {
-        let [fits, tooBig] = [100, 400];
-        while (tooBig - fits > 1) {
-          const count = (fits + tooBig) >> 1;
-          const body =
-            `local f ${`f = function() return a${"<a".repeat(1_000)} end `.repeat(count)}`.padEnd(
-              1_040_000,
-            );
-          if (replyOf(body, level).includes("too big")) tooBig = count;
-          else fits = count;
-        }
-        assert.ok(fits > 100 && tooBig < 400, "the search has reached the limit");
+      let [fits, tooBig] = [100, 400];
+      while (tooBig - fits > 1) {
+        const count = (fits + tooBig) >> 1;
+        const body =
+          `local f ${`f = function() return a${"<a".repeat(1_000)} end `.repeat(count)}`.padEnd(
+            1_040_000,
+          );
+        if (replyOf(body).includes("too big")) tooBig = count;
+        else fits = count;
       }
+      assert.ok(fits > 100 && tooBig < 400, "the search has reached the limit");
     });
 
     test("compilation counts in a transaction, whether it fails, succeeds or is cached", () => {
@@ -117,7 +112,7 @@ suite(
           "0",
         ]);
         const [cold, warm] = [0, 1].map(() =>
-          runProgram(engine, { subject: "", setUp: [], request }, FEATURES.scriptFuel),
+          runProgram(engine, { subject: "", setUp: [], request }),
         );
 
         assert.match(cold?.reply ?? "", /EXECABORT.*steps/);

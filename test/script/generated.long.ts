@@ -1,6 +1,5 @@
 /** A quick series of generated programs. `npm run bench:scripts` runs long ones, and also measures time. */
 import * as assert from "uvu/assert";
-import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { suite } from "../support/suite.ts";
 import { nested } from "./extreme-scripts.ts";
 import { Choices } from "./generator/choices.ts";
@@ -27,11 +26,7 @@ suite(
           "xpcall(error, function() return missing end)",
         ]) {
           const program = scriptProgram("", body);
-          assert.equal(
-            await cold.run(program, FEATURE_LEVEL),
-            runProgram(warm, program, FEATURE_LEVEL),
-            body,
-          );
+          assert.equal(await cold.run(program), runProgram(warm, program), body);
         }
       } finally {
         cold.stop();
@@ -48,8 +43,8 @@ suite(
         for (const [index, make] of [...makers, ...makers].entries()) {
           const program = make(new Choices(index), index % 9 === 0 ? Infinity : 3);
           subjects.add(program.subject);
-          const expected = await cold.run(program, FEATURE_LEVEL);
-          assert.equal(runProgram(warm, program, FEATURE_LEVEL), expected, describe(program));
+          const expected = await cold.run(program);
+          assert.equal(runProgram(warm, program), expected, describe(program));
         }
       } finally {
         cold.stop();

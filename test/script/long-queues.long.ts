@@ -1,6 +1,5 @@
 /** Scripts that walk a whole queue, as Redisson's do, serve as many waiters with fuel as they did without it. */
 import * as assert from "uvu/assert";
-import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
 import { Cluster } from "../commands/tenant-fixture.ts";
 import { suite } from "../support/suite.ts";
 
@@ -33,12 +32,8 @@ const WALKS = [
   ],
 ] as const;
 
-function walk(
-  body: string,
-  length: number,
-  { level, limits }: { level: number; limits: string },
-): unknown {
-  const cluster = new Cluster({ level });
+function walk(body: string, length: number, limits: string): unknown {
+  const cluster = new Cluster();
   const session = cluster.tenant("shop");
   const [queue = "", timeouts = "", readers = ""] = KEYS;
   const owners = Array.from({ length }, (_, thread) => `${"a".repeat(36)}:${thread}`);
@@ -57,10 +52,8 @@ suite(
   (test) => {
     for (const [name, tenantLength, body] of WALKS) {
       test(`a script that ${name} finishes`, () => {
-        for (const level of [FEATURES.scriptFuel - 1, FEATURE_LEVEL]) {
-          assert.is(walk(body, LONGEST, { level, limits: "" }), null);
-          assert.is(walk(body, tenantLength, { level, limits: " RATE 500" }), null);
-        }
+        assert.is(walk(body, LONGEST, ""), null);
+        assert.is(walk(body, tenantLength, " RATE 500"), null);
       });
     }
   },

@@ -8,11 +8,7 @@ import { newEngine, shaOf } from "./script-fixture.ts";
 import * as vectors from "./vectors.ts";
 
 /** After adding a sample script, compute each digest again with the sources of its release. */
-const DIGESTS = [
-  [12, "2c27c8d3cae0c263280d4017a0098aed68979301"],
-  [13, "6a19907ca39be5ce2ed7299336c59f856c7cf10d"],
-  [14, "2354d6f73abee74f41fc3dee79fb8f5b891d6c62"],
-] as const;
+const DIGESTS = [[17, "2354d6f73abee74f41fc3dee79fb8f5b891d6c62"]] as const;
 
 const BODIES = [...Object.values(vectors).flat(), ...clientScripts]
   .map(({ body }) => body)
@@ -27,7 +23,7 @@ suite(
         const engine = await newEngine();
         const digests = BODIES.map((body) => {
           const request = [["EVAL", body, "3", "a", "b", "c", "1000", "2000", "3000", "4000"]];
-          return runProgram(engine, { subject: "", setUp: [], request }, level).digest;
+          return runProgram(engine, { subject: "", setUp: [], request }, { level }).digest;
         });
 
         assert.is(shaOf(digests.join()), expected);

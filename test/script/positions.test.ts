@@ -1,7 +1,6 @@
 /** Library functions that continue from a position pay for the bytes that they examine. */
 import * as assert from "uvu/assert";
 import { Prng } from "../../src/base/prng.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import { TextWindow } from "../../src/machine/script/text-window.ts";
 import { suite } from "../support/suite.ts";
 import { newEngine, shaOf } from "./script-fixture.ts";
@@ -24,36 +23,28 @@ const LOOPS = [
   `${PACKED} at = 0 while at >= 0 do at = cmsgpack.unpack_limit(s, 2, at) n = n + 2 end`,
 ].map((loop) => `local n, at, _ = 0, 1 ${loop} return n`);
 
-function run(body: string, args: string[], level: number): { reply: unknown; steps: number } {
+function run(body: string, args: string[]): { reply: unknown; steps: number } {
   let steps = 0;
   const host = { call: (): null => null, spent: (count: number): void => void (steps = count) };
-  const { reply } = engine.run(
-    { sha: shaOf(body), body, keys: [], args, readOnly: false, level },
-    host,
-  );
+  const { reply } = engine.run({ sha: shaOf(body), body, keys: [], args, readOnly: false }, host);
   return { reply, steps };
 }
 
 suite("script/positions", (test) => {
   test("the steps for splitting a string grow in proportion to its length", () => {
     for (const body of LOOPS) {
-      const short = run(body, ["1000"], FEATURES.examinedBytes);
-      const long = run(body, ["4000"], FEATURES.examinedBytes);
+      const short = run(body, ["1000"]);
+      const long = run(body, ["4000"]);
 
       assert.equal([short.reply, long.reply], [1_000, 4_000], body);
       assert.ok(long.steps < 4.1 * short.steps, body);
     }
   });
 
-  test("below the feature level, each call pays for the whole string", () => {
-    for (const body of LOOPS)
-      assert.match(JSON.stringify(run(body, ["6000"], FEATURES.examinedBytes - 1)), /steps;/, body);
-  });
-
   test("a search that fails pays for all that it has examined", () => {
     for (const call of ["s:find('x', 1, true)", "s:find('x+')", "pcall(struct.unpack, 's', s)"]) {
       const body = `local s = ('a'):rep(1e5) ${call}`;
-      assert.ok(run(body, [], FEATURES.examinedBytes).steps > 1e5 / 32, call);
+      assert.ok(run(body, []).steps > 1e5 / 32, call);
     }
   });
 

@@ -11,7 +11,6 @@ import { Prng } from "../../src/base/prng.ts";
 import { isError } from "../../src/base/reply.ts";
 import { DENIED_IN_SCRIPT } from "../../src/commands/error-replies.ts";
 import { demandFor, EVENT_KINDS } from "../../src/machine/events.ts";
-import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
 import { createLuaEngine } from "../../src/machine/script/engine.ts";
 import type { ScriptEngine } from "../../src/machine/script/port.ts";
 import { REDISSON_SCRIPTS } from "../../src/machine/script/redisson-programs.ts";
@@ -113,7 +112,6 @@ suite(
       let denials = 0;
       for (let seed = 0; seed < 200; seed += 1) {
         const random = new Prng(`redisson ${seed}`);
-        const level = random.pick([FEATURE_LEVEL, FEATURE_LEVEL, 15, 14, 13]);
         const limits = random.pick([null, "", "LOCKS 1", "BYTES 900", "LEASE 1000", "RATE 1"]);
         const denied = random.pick([
           "get",
@@ -129,7 +127,6 @@ suite(
         const rule = random.pick(["on", "on", `-${denied}`, "resetkeys ~job ~channel ~red*"]);
         const twins = [engine, lua].map((used) => {
           const node = new Cluster({
-            level,
             scripts: counted(used),
             limits: { expiredPerEntryMax: seed % 2 },
           });
@@ -165,12 +162,8 @@ suite(
     test("a call runs in Lua wherever its steps could matter", async () => {
       const [lock = ""] = await (scripts ??= readScripts());
       const take = ["EVAL", lock, "1", "job", "500", "me:1"];
-      const isLua = (
-        before: readonly Line[],
-        last: Line = take,
-        level = FEATURE_LEVEL,
-      ): boolean => {
-        const node = new Cluster({ level, scripts: counted(engine) });
+      const isLua = (before: readonly Line[], last: Line = take): boolean => {
+        const node = new Cluster({ scripts: counted(engine) });
         const session = node.tenant("team");
         for (const line of before) node.run(line, session);
         const runs = luaRuns;
@@ -186,7 +179,6 @@ suite(
       assert.not.ok(isLua([]) || isLua([take]), "a free or held lock");
       assert.ok(isLua(["MULTI", take], "EXEC"), "a transaction");
       assert.ok(isLua(runaways), "a restricted tenant");
-      assert.ok(isLua([], take, FEATURES.restrictedScripts - 1), "a tenant that pays for steps");
       assert.ok(isLua([`HSET job field ${"x".repeat(2_000)}`]), "a large hash");
       assert.ok(isLua([take, "HPEXPIRE job 9 FIELDS 1 me:1"]), "a field with a TTL");
       assert.ok(isLua([], [...take, "x".repeat(2_000)]), "a long argument");

@@ -20,8 +20,8 @@ const SCANS = [
   ["'set', i, i", "'keys', 'none'"],
 ] as const;
 
-async function repeated([fill, scan]: readonly [string, string], times: number, level: number) {
-  const rig = new Rig({ scripts: await newEngine(), commands: machineCommands, level });
+async function repeated([fill, scan]: readonly [string, string], times: number) {
+  const rig = new Rig({ scripts: await newEngine(), commands: machineCommands });
   const body = `for i = 1, ${SIZE} do redis.call(${fill}) end for i = 1, ${times} do redis.call(${scan}) end return 1`;
   const rest = { db: 0, keys: [], args: [], readOnly: false, access: undefined };
   return rig.apply(evalOperation({ sha: shaOf(body), body, ...rest }));
@@ -32,14 +32,10 @@ suite(
   (test) => {
     for (const scan of SCANS) {
       test(`a script that loops over ${scan[1]} is aborted at the step limit`, async () => {
-        assert.is(await repeated(scan, 10, 2), 1);
-        assert.match(String(textOf(await repeated(scan, SCRIPT_STEPS_MAX / SIZE, 2))), /steps/);
+        assert.is(await repeated(scan, 10), 1);
+        assert.match(String(textOf(await repeated(scan, SCRIPT_STEPS_MAX / SIZE))), /steps/);
       });
     }
-
-    test("at feature level 1, a loop of scanning commands does not hit the step limit", async () => {
-      assert.is(await repeated(SCANS[0], SCRIPT_STEPS_MAX / SIZE, 1), 1);
-    });
   },
   { timeoutMs: 60_000 },
 );

@@ -2,7 +2,6 @@
 import { createHash } from "node:crypto";
 import type { Reply } from "../../src/base/reply.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
-import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { Machine } from "../../src/machine/machine.ts";
 import { createLuaEngine } from "../../src/machine/script/engine.ts";
 import type { MachineCommands, ScriptEngine, ScriptHost } from "../../src/machine/script/port.ts";
@@ -84,5 +83,5 @@ export function runScript(
   { body, keys = [], args = [], readOnly = false }: Call,
   host: ScriptHost = new RecordingHost(),
 ): ReturnType<ScriptEngine["run"]> {
-  return engine.run({ sha: shaOf(body), body, keys, args, readOnly, level: FEATURE_LEVEL }, host);
+  return engine.run({ sha: shaOf(body), body, keys, args, readOnly }, host);
 }

@@ -5,7 +5,7 @@ import { OPERATION_STEPS_MAX } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import { execRefused, PATTERN_TOO_SLOW, tooManySteps } from "../../src/machine/error-replies.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
+import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { localEntry } from "../machine/machine-fixture.ts";
 import { suite } from "../support/suite.ts";
@@ -27,13 +27,10 @@ const LONG_OWNERS =
 const WRITE = "redis.call('SET', 'written', 1)";
 
 /** Returns the operation's reply, and whether its first write was kept. */
-async function run(
-  operation: Operation,
-  level: number = FEATURES.operationSteps,
-): Promise<Reply[]> {
+async function run(operation: Operation): Promise<Reply[]> {
   const { machine } = new ScriptNode(await newEngine());
   const operations = [FILL, operation, script("return redis.call('EXISTS', 'written')")];
-  return machine.apply(localEntry({ nowMs: 1, wallMs: 1, operations, level }), 1).slice(1);
+  return machine.apply(localEntry({ nowMs: 1, wallMs: 1, operations }), 1).slice(1);
 }
 
 const TRANSACTION: Operation = {
@@ -92,7 +89,7 @@ suite(
         keys: [key],
       });
       const read = (...args: string[]): Reply => {
-        const command = machineCommands.parse(args, 0, FEATURES.operationSteps);
+        const command = machineCommands.parse(args, 0, FEATURE_LEVEL);
         assert.ok(command.kind === "operation");
         return node.machine.read(command.operation, { nowMs: 0, wallMs: 0 });
       };
@@ -122,10 +119,6 @@ suite(
 
     test("the scripts of a transaction share the limit", async () => {
       assert.equal(await run(TRANSACTION), [execRefused(TOO_MANY_STEPS), 0]);
-    });
-
-    test("a log of an earlier feature level replays without the limit", async () => {
-      assert.equal(await run(TRANSACTION, FEATURES.operationSteps - 1), [Array(6).fill(null), 1]);
     });
   },
   { timeoutMs: 60_000 },

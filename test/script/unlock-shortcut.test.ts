@@ -5,7 +5,6 @@ import * as assert from "uvu/assert";
 import { DATABASES, FIRST_TENANT_DATABASE } from "../../src/base/limits.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import { demandFor, EVENT_KINDS } from "../../src/machine/events.ts";
-import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { createLuaEngine } from "../../src/machine/script/engine.ts";
 import type { ScriptEngine } from "../../src/machine/script/port.ts";
@@ -71,7 +70,7 @@ const operation = fc.oneof(
 );
 
 const scenario = fc.record({
-  level: usually(FEATURE_LEVEL, 4, 8),
+  hasHistory: usually(true, false),
   part: usually<object>({}, SECOND_OF_TWO),
   kinds: usually<typeof EVENT_KINDS>(
     EVENT_KINDS.filter((kind) => kind !== "keys-read"),
@@ -86,21 +85,20 @@ suite("script/unlock-shortcut", (test) => {
     const lua = counted(createLuaEngine(await luaModule, { redisVersion: "7.2.4", luaOnly: true }));
     const native = counted(await newEngine());
     fc.assert(
-      fc.property(scenario, ({ level, part, kinds, steps }) => {
+      fc.property(scenario, ({ hasHistory, part, kinds, steps }) => {
         const outcomesWith = (scripts: ScriptEngine) => {
           // Expired keys then stay until a command finds them.
           const limits = { expiredPerEntryMax: 0 };
           const machine = newMachine({ ...part, limits, scripts, commands: machineCommands });
           machine.buildEventsFor(demandFor(kinds));
           return steps.map(([passedMs, next], index) => {
-            const operations = index === 10 && level === FEATURE_LEVEL ? [WITH_HISTORY] : [next];
+            const operations = index === 10 && hasHistory ? [WITH_HISTORY] : [next];
             const entry = localEntry({
-              level,
               nowMs: machine.nowMs + passedMs,
               wallMs: 1,
               operations,
             });
-            const replies = machine.apply({ ...entry, redlockQuorum: 1 }, index + 1);
+            const replies = machine.apply(entry, index + 1);
             const { keyspaceHits, keyspaceMisses } = machine.inspect;
             return [replies, [...machine.events], machine.digest(), keyspaceHits, keyspaceMisses];
           });
@@ -116,7 +114,7 @@ suite("script/unlock-shortcut", (test) => {
 function counted(engine: ScriptEngine): ScriptEngine & { runs: number } {
   return {
     runs: 0,
-    compile: (sha, body, level) => engine.compile(sha, body, level),
+    compile: (sha, body) => engine.compile(sha, body),
     isUnlock: (sha, body) => engine.isUnlock?.(sha, body) === true,
     run(run, host) {
       this.runs += 1;

@@ -1,8 +1,6 @@
 /** Golden bytes of numbered lock requests, of breaks that name a token, and of the row of an acquisition. */
 import * as assert from "uvu/assert";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { Operation } from "../../src/machine/operation.ts";
-import { levelOf } from "../../src/machine/operations/table.ts";
 import { decodeEntry, encodeEntry } from "../../src/wire/entry-codec.ts";
 import { decodeStateRow, encodeStateRow } from "../../src/wire/state-codec.ts";
 import { asking, askingAll } from "../machine/locks/lock-rig.ts";
@@ -27,15 +25,11 @@ const operations: readonly Operation[] = [
 
 suite("wire/numbered formats", (test) => {
   test("numbered lock operations match their golden bytes", () => {
-    const entry = localEntry({ level: FEATURES.numberedRequests, nowMs: 1, wallMs: 2, operations });
+    const entry = localEntry({ level: 9, nowMs: 1, wallMs: 2, operations });
     const bytes = golden("numbered-v1/entry", () => encodeEntry(entry));
 
     assert.equal(decodeEntry(bytes), entry);
     assert.equal([...encodeEntry(entry)], [...bytes]);
-  });
-
-  test("numbered lock operations require the feature level that introduced them", () => {
-    for (const operation of operations) assert.is(levelOf(operation), FEATURES.numberedRequests);
   });
 
   test("the state row of a numbered acquisition matches its golden bytes", () => {

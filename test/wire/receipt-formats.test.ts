@@ -3,7 +3,6 @@ import * as assert from "uvu/assert";
 import { ByteReader, ByteWriter } from "../../src/base/bytes.ts";
 import { KeySlots } from "../../src/base/key-slots.ts";
 import { RECEIPT_KEPT_MS } from "../../src/base/limits.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import { readOperation } from "../../src/machine/operations/table.ts";
 import { decodeEntry, encodeEntry, NAME_CODE } from "../../src/wire/entry-codec.ts";
 import { decodePeerBody, encodePeerBody } from "../../src/wire/peer-codec.ts";
@@ -13,11 +12,11 @@ import { increment, localEntry, mset, Rig, set } from "../machine/machine-fixtur
 import { Group } from "../machine/moves/move-rig.ts";
 import { abandon, applyNamed, nameOf, resent, streamId } from "../machine/named.ts";
 import { NamedWait } from "../machine/named-wait.ts";
-import { golden } from "../support/golden.ts";
+import { golden, released } from "../support/golden.ts";
 import { suite } from "../support/suite.ts";
 
 const NAME = nameOf(300, 1_700_000_000_000, { releaseAfter: 100, releaseThrough: 200 });
-const LEVEL = { level: FEATURES.receipts };
+const LEVEL = { level: 17 };
 
 const names = [
   NAME,
@@ -28,7 +27,7 @@ const names = [
 ];
 const operations = names.map(() => increment("n", 1));
 const clients = names.map((_, at) => (at < 2 ? "10.0.0.1:1" : "10.0.0.2:1"));
-const entry = { ...localEntry({ ...LEVEL, nowMs: 1, wallMs: 2, operations }), clients, names };
+const entry = { ...localEntry({ level: 14, nowMs: 1, wallMs: 2, operations }), clients, names };
 
 suite("wire/receipt formats", (test) => {
   test("an entry with names matches its golden bytes", () => {
@@ -81,26 +80,27 @@ suite("wire/receipt formats", (test) => {
     assert.equal([...encodeStateRow(row)], [...bytes]);
   });
 
-  test("the name, row and packet of a named wait match their golden bytes", () => {
-    const [rig, wait] = [new Group(0, { level: FEATURES.namedWaits }), NamedWait.pop("a", ["k"])];
-    for (const attempt of [1, 2]) wait.send(rig, attempt);
-    const row = rig.machine.checkpoints.take().changed.find(({ kind }) => kind === "wait-receipt");
-    assert.ok(row);
-    rig.leave(new Group(1));
+  test("the name of a named wait matches its golden bytes", () => {
     const named = { ...entry, names: names.map((name, attempt) => name && { ...name, attempt }) };
-    const written = {
-      entry: encodeEntry(named),
-      row: encodeStateRow(row),
-      packet: Buffer.from(rig.machine.inspect.document("packet"), "latin1"),
-    };
+    const bytes = golden("named-waits-v1/entry", () => encodeEntry(named));
 
-    assert.equal([decodeEntry(written.entry), decodeStateRow(written.row)], [named, row]);
-    for (const [name, bytes] of Object.entries(written))
-      assert.equal([...bytes], [...golden(`named-waits-v1/${name}`, () => bytes)]);
+    assert.equal([decodeEntry(bytes), [...encodeEntry(named)]], [named, [...bytes]]);
+  });
+
+  test("the row and packet of a pop that does not record how to undo it remain readable", () => {
+    const bytes = released("named-waits-v1/row");
+    const row = decodeStateRow(bytes);
+    assert.ok(row?.kind === "wait-receipt");
+    assert.equal([...encodeStateRow(row)], [...bytes]);
+
+    const to = new Group(1, LEVEL);
+    to.enter(new Group(0), Buffer.from(released("named-waits-v1/packet")).toString("latin1"), 1);
+    const kinds = to.machine.checkpoints.take().changed.map(({ kind }) => kind);
+    assert.ok(kinds.includes("wait-receipt"));
   });
 
   test("the row and packet of a pop that records how to undo it match their golden bytes", () => {
-    const rig = new Group(0, { level: FEATURES.endedStreams });
+    const rig = new Group(0, LEVEL);
     NamedWait.pop("a", ["k"]).send(rig, 1);
     const row = rig.machine.checkpoints.take().changed.find(({ kind }) => kind === "wait-receipt");
     assert.ok(row);

@@ -1,6 +1,5 @@
 /** Golden bytes of what tenants add to the log and to checkpoints: their scripts and their debts. */
 import * as assert from "uvu/assert";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import { decodeEntry, encodeEntry } from "../../src/wire/entry-codec.ts";
 import {
   decodeGroupMeta,
@@ -29,7 +28,7 @@ function pinned<T>(
 suite("wire/tenant formats", (test) => {
   test("a tenant's SCRIPT LOAD matches its golden bytes", () => {
     const operations = [{ kind: "script-load", ...SCRIPT, tenant: 34 } as const];
-    const entry = localEntry({ level: FEATURES.tenantScripts, nowMs: 1, wallMs: 2, operations });
+    const entry = localEntry({ level: 5, nowMs: 1, wallMs: 2, operations });
     pinned("script-load", entry, encodeEntry, decodeEntry);
   });
 
@@ -45,7 +44,7 @@ suite("wire/tenant formats", (test) => {
     ];
     const machine = {
       ...goldenMeta,
-      level: FEATURES.tenantWork,
+      level: 5,
       stateBytesMax: 1_000,
       tenantDebts,
     };

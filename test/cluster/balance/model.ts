@@ -17,7 +17,6 @@ import { LOAD_SAMPLES } from "../../../src/group/load-report.ts";
 import { DEFAULT_TIMINGS, WINDOW_INTERVALS } from "../../../src/group/timings.ts";
 import type { ActionNote, ClusterMap, MapChange } from "../../../src/machine/cluster-map.ts";
 import { changedMap, decodeMap, foundedGroups } from "../../../src/machine/cluster-map.ts";
-import { FEATURE_LEVEL } from "../../../src/machine/feature-level.ts";
 import type { PlacementEdit } from "../../../src/machine/placement.ts";
 import { changedPlacement, hostsOf } from "../../../src/machine/placement.ts";
 import { isSplitEdit } from "../../../src/machine/split/steps.ts";
@@ -86,7 +85,7 @@ export class Model {
   }
 
   change(change: MapChange): void {
-    this.map = accepted(changedMap(this.map, change, { wallMs: this.nowMs, level: FEATURE_LEVEL }));
+    this.map = accepted(changedMap(this.map, change, this.nowMs));
   }
 
   /** Plans once per `stepMs`. Returns the last plan. */

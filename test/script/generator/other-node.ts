@@ -22,14 +22,14 @@ export class OtherNode {
   }
 
   /** Call this for one program at a time. */
-  run(program: Program, level: number): Promise<Result> {
+  run(program: Program): Promise<Result> {
     return new Promise((resolve, reject) => {
       const exited = (): void => reject(new Error(`${this.binary} has exited`));
       this.#child.once("exit", exited).once("message", (result) => {
         this.#child.off("exit", exited);
         resolve(result as Result);
       });
-      this.#child.send({ program, level });
+      this.#child.send(program);
     });
   }
 
@@ -39,9 +39,9 @@ export class OtherNode {
 }
 
 if (process.argv[1] === SELF) {
-  process.on("message", ({ program, level }: { program: Program; level: number }) => {
+  process.on("message", (program: Program) => {
     void newEngine()
-      .then((engine) => runProgram(engine, program, level))
+      .then((engine) => runProgram(engine, program))
       .catch((thrown): Result => ({ digest: "", reply: String(thrown), cpuMs: 0 }))
       .then((result) => process.send?.(result));
   });

@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import { machineCommands } from "../../../src/commands/machine-commands.ts";
 import { demandFor, LOCK_KINDS } from "../../../src/machine/events.ts";
-import { FEATURES } from "../../../src/machine/feature-level.ts";
+import { FEATURE_LEVEL } from "../../../src/machine/feature-level.ts";
 import { Machine } from "../../../src/machine/machine.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import type { ScriptEngine } from "../../../src/machine/script/port.ts";
@@ -38,8 +38,7 @@ function operationsOf(commands: readonly Words[], level: number): Operation[] {
 export function runProgram(
   engine: ScriptEngine,
   { setUp, request, pauseMs = 0, isObserved = false }: Program,
-  level: number,
-  clock = (): number => 0,
+  { level = FEATURE_LEVEL, clock = (): number => 0 } = {},
 ): Result {
   const steps: number[] = [];
   const scripts: ScriptEngine = {
@@ -48,7 +47,7 @@ export function runProgram(
       const spent = host.spent?.bind(host);
       host.spent = (count): void => {
         steps.push(count);
-        if (level >= FEATURES.scriptFuel) steps.push(host.stepsLeft ?? 0);
+        steps.push(host.stepsLeft ?? 0);
         spent?.(count);
       };
       return engine.run(run, host);
