@@ -69,7 +69,7 @@ export class SimFleet {
       isUpgraded: options.isUpgraded ?? false,
     });
     this.cluster.frontEnd = (node) => {
-      const frontEnd = new FrontEnd(node, swarm, 0);
+      const frontEnd = new FrontEnd(node, swarm);
       frontEnd.onServe = options.onServe ?? ignore;
       this.#frontEnds.set(node.id, frontEnd);
       return frontEnd;

@@ -68,7 +68,7 @@ export class TestNode {
       isUpgraded: scripts !== undefined,
     });
     this.#cluster.frontEnd = (node) => {
-      const frontEnd = new FrontEnd(node, swarm, 0, heapBytes);
+      const frontEnd = new FrontEnd(node, swarm, heapBytes);
       this.frontEnds.push(frontEnd);
       if (node.id === nodes) this.#frontEnd = frontEnd;
       return frontEnd;

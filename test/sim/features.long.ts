@@ -185,7 +185,6 @@ suite(
       const given = { redlock: true, ticks: 4_000, clients: 1, groups: 2, nodes: 3, thinkMs: 30 };
       const run = (seed: string): Tally =>
         passed(seed, { ...given, faults: ["clock"], lockClients: 0 }).tally;
-      // The first run keeps a member of an older release, so only the second uses the main port.
       const tally = run("votes");
       tally.merge(run("ports-2"));
       assert.ok(tally.of("member changes") > 0);

@@ -403,8 +403,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a hold whose session is ending is confirmed",
     file: "machine/locks/sessions.ts",
-    find: "return session.deadlineMs !== 0 && (reading",
-    replace: "return false && (reading",
+    find: "return session.deadlineMs !== 0;",
+    replace: "return false;",
     scenario: { file: SWEEP, title: "BIND under one fault" },
   },
   {
@@ -837,12 +837,6 @@ export const MUTANTS: readonly Mutant[] = [
     scenario: { file: "group/outbound.test.ts", title: "another header" },
   },
   {
-    title: "a forwarded batch is sent to an older release",
-    file: "group/outbound.ts",
-    find: "this.featureLevelOf(to) >= FEATURES.forwardBatches",
-    replace: "to > 0",
-  },
-  {
     title: "a read that is sent again shows a later write of its pipeline",
     file: "router/forwarding.ts",
     find: "this.#queue.settle(this, isLost ? errors.READ_LOST : reply);",
@@ -982,14 +976,14 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "one session's end frees a lock that another one was granted",
     file: "machine/locks/grant.ts",
-    find: "if (bind && boundTo !== null && keyspace.level >= FEATURES.sharedSessions) {",
+    find: "if (bind && boundTo !== null) {",
     replace: "if (bind && boundTo === session) {",
     scenario: { file: "machine/locks/sessions.test.ts", title: "ends with the last session" },
   },
   {
     title: "a node that takes a session up late takes it away from the others",
     file: "machine/locks/sessions.ts",
-    find: "if (session.deadlineMs === 0 && keyspace.level >= FEATURES.sharedSessions) {",
+    find: "if (session.deadlineMs === 0) {",
     replace: "if (session.deadlineMs < 0) {",
     scenario: {
       file: "router/connection-sessions.test.ts",
@@ -1359,9 +1353,9 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "the answer that slots have moved is not kept in the reply window",
     file: "machine/machine.ts",
-    find: "    if (reply !== SCRIPT_BODY_NEEDED || this.level",
+    find: "    replyWindows.keep(origin, reply);",
     replace:
-      '    if (reply?.cause?.type === "moved") return reply;\n    if (reply !== SCRIPT_BODY_NEEDED || this.level',
+      '    if (reply?.cause?.type === "moved") return reply;\n    replyWindows.keep(origin, reply);',
     scenario: { file: "machine/moves/steps.test.ts", title: "a late copy of a request" },
   },
   {
@@ -1704,8 +1698,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a restore takes over a serving cluster that holds no key",
     file: "machine/restore/steps.ts",
-    find: "isGuarded(keyspace) ? isUnused(keyspace) : isEmpty(keyspace)",
-    replace: "isEmpty(keyspace)",
+    find: "return isUnused(keyspace);",
+    replace: "return isEmpty(keyspace);",
     known: "mutant-13",
     runs: 150,
     flags: RESTORE,
@@ -1877,8 +1871,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "the slots of an abandoned group get no horizon [S1]",
     file: "machine/abandon/steps.ts",
-    find: "if (level >= FEATURES.receipts) {",
-    replace: "if (false) {",
+    find: "  keyspace.receipts.horizons.raiseLost(",
+    replace: "  if (false) keyspace.receipts.horizons.raiseLost(",
     flags: [...ABANDON, "--resends"],
     known: "mutant-11",
   },

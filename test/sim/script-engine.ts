@@ -6,7 +6,6 @@ import { SCRIPT_STEPS_MAX } from "../../src/base/limits.ts";
 import { errorReply, isError, OK } from "../../src/base/reply.ts";
 import { sha1Hex } from "../../src/base/sha1.ts";
 import { MOVED, scriptPastBound } from "../../src/machine/error-replies.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import { LEAVE_TO_LUA, NativeCall } from "../../src/machine/script/native-programs.ts";
 import type { NativeScript } from "../../src/machine/script/native-scripts.ts";
 import { recognise } from "../../src/machine/script/native-scripts.ts";
@@ -26,22 +25,17 @@ for at = 2, #ARGV do redis.call("set", ARGV[at], ARGV[1]) end
 return redis.status_reply("OK")`;
 export const PUT_SHA = sha1Hex(PUT);
 
-function put({ keys, args, level }: ScriptRun, host: ScriptHost): ScriptOutcome {
+function put({ keys, args }: ScriptRun, host: ScriptHost): ScriptOutcome {
   const [value = "", ...others] = args;
   const error = [...keys, ...others].map((key) => host.call(["set", key, value])).find(isError);
-  // A group ties no slots until it knows the feature level of all its nodes. Abort and retry, so that the script does
-  // not end half done.
-  if (error !== undefined && level < FEATURES.moves) return { kind: "aborted", reply: MOVED };
   return { kind: "done", reply: error ?? OK };
 }
 
 /** Runs the command in ARGV, whatever the script's keys are. A comment may follow, to make a new script. */
 export const CALL = "return redis.call(unpack(ARGV))";
 
-function call({ args, level }: ScriptRun, host: ScriptHost): ScriptOutcome {
-  const reply = host.call(args);
-  if (isError(reply) && level < FEATURES.moves) return { kind: "aborted", reply: MOVED };
-  return { kind: "done", reply };
+function call({ args }: ScriptRun, host: ScriptHost): ScriptOutcome {
+  return { kind: "done", reply: host.call(args) };
 }
 
 /** Takes a lock in two steps, as Redisson does, with a lease of ARGV[1] ms. Then it spends ARGV[2] steps. */

@@ -745,7 +745,7 @@ export class Simulation implements World, FaultyWorld {
     if (text === this.#mapText) return;
     this.#mapText = text;
     const map = decodeMap(text, this.swarm.groups);
-    this.#movesStick.noteMap(map, first.level);
+    this.#movesStick.noteMap(map);
     for (; this.#groups < foundedGroups(map); this.#groups += 1) {
       const members = foundersOf(map, this.#groups);
       const voters = members.filter(({ voter }) => voter).map(({ id }) => id);

@@ -49,7 +49,6 @@ export const OF_REAL_CLIENTS = [
   "client pauses",
   "client rate limits",
   "graceful restarts",
-  "runs without numbers",
 ] as const;
 
 /** These occur only with `--agents`. */

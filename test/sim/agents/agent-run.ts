@@ -10,7 +10,6 @@ import { RECEIPT_KEPT_MS } from "../../../src/base/limits.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import { IdentityView } from "../../../src/cluster/status/identity.ts";
 import { DEFAULT_TIMINGS } from "../../../src/group/timings.ts";
-import { FEATURES } from "../../../src/machine/feature-level.ts";
 import { Violation } from "../checkers/checker.ts";
 import { SimCluster } from "../disaster/sim-cluster.ts";
 import { EventQueue } from "../event-queue.ts";
@@ -150,31 +149,21 @@ export class AgentRun implements AppWorld {
     this.#cluster.operator.stop();
     this.#finish();
     const closed = this.tally.of("agent connections closed");
-    // Below the level of named waits, a node closes the connection of a resent wait.
-    if (this.#theme === "delays" && this.hasNamedWaits && closed > 0)
+    if (this.#theme === "delays" && closed > 0)
       throw new Violation("delays alone never close a connection [S6]", `${closed} have closed`);
     this.tally.add("events", this.events.ran);
     return this.tally;
   }
 
-  get hasNamedWaits(): boolean {
-    return this.#cluster.nodes.every(
-      ({ core }) => (core?.group(0).summary.level ?? 0) >= FEATURES.namedWaits,
-    );
-  }
-
   get cancelsWaits(): boolean {
-    const hasLevel = this.#cluster.nodes.every(
-      ({ core }) => (core?.group(0).summary.level ?? 0) >= FEATURES.endedStreams,
-    );
-    return hasLevel && this.swarm.receiptKeptMs >= RECEIPT_KEPT_MS;
+    return this.swarm.receiptKeptMs >= RECEIPT_KEPT_MS;
   }
 
   get nodeSettings(): AppWorld["nodeSettings"] {
     return Array.from(this.#frontEnds.values(), ({ settings }) => settings);
   }
 
-  /** Empty while a node of an older release keeps the cluster below the feature level. */
+  /** Empty until the cluster has stored its identity. */
   get #identity(): string {
     const core = this.#cluster.living[0]?.core ?? null;
     return core === null ? "" : new IdentityView(core).current.identity;
@@ -211,7 +200,7 @@ export class AgentRun implements AppWorld {
       timings: DEFAULT_TIMINGS,
     });
     cluster.frontEnd = (node) => {
-      const frontEnd = new FrontEnd(node, this.swarm, 0);
+      const frontEnd = new FrontEnd(node, this.swarm);
       Object.assign(frontEnd.coreOptions, { awaitsRestore, clients: ANNOUNCED });
       this.#frontEnds.set(node.id, frontEnd);
       return frontEnd;
@@ -262,7 +251,7 @@ export class AgentRun implements AppWorld {
   }
 
   #queuePops(): void {
-    if (this.hasNamedWaits) this.#pops.queue(this.#cluster.nodes, (unrest) => this.#until(unrest));
+    this.#pops.queue(this.#cluster.nodes, (unrest) => this.#until(unrest));
   }
 
   #restartAll(): void {
@@ -464,9 +453,7 @@ export class AgentRun implements AppWorld {
   #unreadiness(): string | null {
     const late = this.#cluster.living.find(
       ({ id, core }) =>
-        this.#frontEnds.get(id)?.isServing !== true ||
-        core?.clients.state !== "ready" ||
-        !core.router.supportsReceipts,
+        this.#frontEnds.get(id)?.isServing !== true || core?.clients.state !== "ready",
     );
     return late === undefined ? null : `node ${late.id} is not ready`;
   }

@@ -26,7 +26,6 @@ export interface Workload {
    * True if a node failure may close the connection.
    *
    * Allowed by failover.md: "A connection also closes when its node fails or stops if it"
-   * Allowed by upgrading.md: "a connection that waits or has requested a lock closes when its agent switches nodes"
    */
   readonly isPinned?: boolean;
   /** How long its commands may block. */
@@ -51,8 +50,6 @@ export interface AppWorld {
    * one."
    */
   readonly keepsMessageOrder: boolean;
-  /** False while a node of an older release keeps waits from moving. */
-  readonly hasNamedWaits: boolean;
   /** False if the pop of a closed connection may lose its element, see "Known limits". */
   readonly cancelsWaits: boolean;
   readonly nodeSettings: readonly Settings[];

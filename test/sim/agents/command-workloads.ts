@@ -54,7 +54,7 @@ function surrounding(app: Application, samples: readonly string[]): Workload {
       // Allowed by failover.md: "It returns `UNKNOWN` instead if a later write of its pipeline has run in the lock's
       // group."
       const certain = sample === SHORT_LEASE ? results.toSpliced(1, 1) : results;
-      if (!mayBeUnknown && app.world.hasNamedWaits && certain.some(isUncertain))
+      if (!mayBeUnknown && certain.some(isUncertain))
         app.world.disturbed(`${app.name} got ${JSON.stringify(results)} for ${sample}`);
       if (SAMPLES.pinning.includes(sample)) app.closeIn(0);
     },

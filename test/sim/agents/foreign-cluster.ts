@@ -24,13 +24,6 @@ const ADDRESS_NUMBER = 200;
 
 export const FOREIGN_ADDRESS = clientAddressOf(ADDRESS_NUMBER);
 
-/** Without an identity on either side, only names could tell the clusters apart. */
-class CurrentCluster extends SimCluster {
-  override get olderOdds(): number {
-    return 2 ** 30;
-  }
-}
-
 export class ForeignCluster {
   readonly #cluster: SimCluster;
   readonly #wires: Wires;
@@ -43,8 +36,8 @@ export class ForeignCluster {
     });
     const parts = { events, tally: new Tally(), trace: new Trace("off", () => undefined) };
     this.#wires = new Wires(events, random.split("wires"));
-    this.#cluster = new CurrentCluster(parts, swarm, random, { name, timings: DEFAULT_TIMINGS });
-    this.#cluster.frontEnd = (node) => (this.#frontEnd = new FrontEnd(node, swarm, 0));
+    this.#cluster = new SimCluster(parts, swarm, random, { name, timings: DEFAULT_TIMINGS });
+    this.#cluster.frontEnd = (node) => (this.#frontEnd = new FrontEnd(node, swarm));
     this.#cluster.start();
   }
 

@@ -48,7 +48,6 @@ export function queueing(app: Application): Workload {
   }
 
   return {
-    isPinned: !app.world.hasNamedWaits,
     get blocksMs() {
       return blocksMs;
     },
@@ -86,7 +85,6 @@ export function watching(app: Application): Workload {
   const blocksMs = 1_000;
   let version = 0;
   return {
-    isPinned: !app.world.hasNamedWaits,
     blocksMs,
     *round() {
       const sentAtMs = app.nowMs;
@@ -104,7 +102,6 @@ export function deserting(app: Application): Workload {
   const key = `{${KEY}}${app.name}`;
   const forever = String(3_600_000);
   return {
-    isPinned: !app.world.hasNamedWaits,
     blocksMs: 1_500,
     *round() {
       if ((yield [["SET", key, "holder", "PX", forever]]).some(isFailure)) return;
@@ -123,7 +120,6 @@ export function consuming(app: Application): Workload {
   const counter = new Counter(`{b}${app.name}`);
   const blocksMs = app.random.pick([400, 3_000]);
   return {
-    isPinned: !app.world.hasNamedWaits,
     blocksMs,
     *round() {
       const sentAtMs = app.nowMs;

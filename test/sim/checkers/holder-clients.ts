@@ -4,7 +4,6 @@
  */
 import type { ClientIdentity } from "../../../src/base/client-identity.ts";
 import { encodeClient } from "../../../src/base/client-identity.ts";
-import { FEATURES } from "../../../src/machine/feature-level.ts";
 import { claimOf } from "../lock-history.ts";
 import type { Checker, Step } from "./checker.ts";
 import { Violation } from "./checker.ts";
@@ -24,12 +23,6 @@ export class HolderClients implements Checker {
   /** For each owner, the identities of the clients that use it. A lock client gains one with each new connection. */
   readonly #users = new Map<string, Set<ReadonlySet<ClientIdentity>>>();
   readonly #connectionsOf = new Map<number, Set<ClientIdentity>>();
-  /**
-   * The owners that were stored while a group was below the feature level that records client identities.
-   *
-   * Allowed by upgrading.md: "Locks taken at these levels have no client name or user"
-   */
-  readonly #anonymous = new Set<string>();
 
   readonly stepKinds = ["invoked", "asked", "applied"] as const;
 
@@ -50,17 +43,12 @@ export class HolderClients implements Checker {
     this.#users.set(owner, (this.#users.get(owner) ?? new Set()).add(identities));
   }
 
-  #check({ entry, events, transfers }: Extract<Step, { kind: "applied" }>): void {
-    const isAnonymous = entry.level < FEATURES.clientIdentity;
-    for (const { packet } of isAnonymous ? (transfers?.values() ?? []) : []) {
-      for (const row of packet.rows) if (row.kind === "string") this.#anonymous.add(row.value);
-    }
+  #check({ events }: Extract<Step, { kind: "applied" }>): void {
     for (const event of events?.list ?? []) {
       if (!("client" in event)) continue;
       const { kind, key, owner, client } = event;
-      if (isAnonymous) this.#anonymous.add(owner);
       const users = this.#users.get(owner);
-      if (users === undefined || this.#anonymous.has(owner)) continue;
+      if (users === undefined) continue;
       if ([...users].some((identities) => identities.has(client))) continue;
       throw new Violation(this.name, `the ${kind} event of ${owner} on ${key} names "${client}"`);
     }

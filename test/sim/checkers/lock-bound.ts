@@ -8,7 +8,6 @@
  * disconnected.
  */
 import type { GroupId, LogIndex, NodeId } from "../../../src/base/ids.ts";
-import { FEATURES } from "../../../src/machine/feature-level.ts";
 import type { LockCall } from "../lock-history.ts";
 import { claimOf, grantsOf, isArray, keysOfClaim } from "../lock-history.ts";
 import type { LockMachineTwin } from "../../twin/lock-machine.twin.ts";
@@ -167,7 +166,7 @@ export class LockBound implements Checker {
       } else if (lock.connection === 0) {
         const isOnlyGroup = step.machine.inspect?.ownership.ownsEverything !== false;
         lock.isLost = true;
-        if (isOnlyGroup || step.entry.level < FEATURES.lostSessions) this.#drop(lock);
+        if (isOnlyGroup) this.#drop(lock);
       } else {
         throw new Violation(
           this.name,

@@ -8,7 +8,6 @@ import { HASH_SLOTS } from "../../../src/base/hash-slot.ts";
 import type { GroupId } from "../../../src/base/ids.ts";
 import { KeySlots } from "../../../src/base/key-slots.ts";
 import type { ClusterMap } from "../../../src/machine/cluster-map.ts";
-import { FEATURES } from "../../../src/machine/feature-level.ts";
 import type { Tally } from "../tally.ts";
 import type { Checker, Step } from "./checker.ts";
 import { Violation } from "./checker.ts";
@@ -28,7 +27,7 @@ export class MovesStick implements Checker {
   }
 
   /** Call this whenever a replica of group 0 may have changed the map. */
-  noteMap(map: ClusterMap, level: number): void {
+  noteMap(map: ClusterMap): void {
     if (map.version <= this.#mapVersion) return;
     this.#mapVersion = map.version;
     const move = map.moves.find(({ id }) => id === map.lastMove);
@@ -37,7 +36,7 @@ export class MovesStick implements Checker {
     if (move.id > this.#lastMove) {
       this.#lastMove = move.id;
       const group = "group" in move.to ? move.to.group : null;
-      const mustStick = group !== null && slots.size === HASH_SLOTS && level >= FEATURES.moveFence;
+      const mustStick = group !== null && slots.size === HASH_SLOTS;
       this.#watched = mustStick ? { group, arrived: KeySlots.NONE } : null;
     }
     if (this.#watched === null) return;

@@ -92,8 +92,7 @@ export class Places implements Checker {
       this.#tally.add("turns missed");
     // Allowed by fair-queueing.md: "Any request may overtake the place, so it is listed last."
     const first = places.find(({ phase }) => phase !== "idle");
-    // At an older feature level, polling clients are queued as ordinary waiters, which have no phase.
-    if (holder !== null || first === undefined || first.phase === "null") return;
+    if (holder !== null || first === undefined) return;
     if (hasTurn(first) && first.remainingMs <= NX_TURN_MS_MAX + MOVES_MS) return;
     throw new Violation(
       this.name,

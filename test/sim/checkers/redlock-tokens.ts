@@ -7,7 +7,6 @@ import type { GroupId, LogIndex } from "../../../src/base/ids.ts";
 import { REDLOCK_LOCKS_DATABASE } from "../../../src/base/limits.ts";
 import type { LockEvent } from "../../../src/machine/events.ts";
 import { HOLD_END_KINDS } from "../../../src/machine/events.ts";
-import { isRedlockDatabase } from "../../../src/machine/namespace.ts";
 import type { Checker, Step } from "./checker.ts";
 import { Violation } from "./checker.ts";
 
@@ -28,7 +27,6 @@ export class RedlockTokens implements Checker {
   readonly #tokens = new Map<string, bigint>();
   /** For each key, the token of the latest client that has held it. */
   readonly #clientTokens = new Map<string, bigint>();
-  #quorumMax = 0;
 
   /** True if no replica has applied this entry yet. The checker needs all events of such an entry. */
   isNew(group: GroupId, index: LogIndex): boolean {
@@ -39,36 +37,25 @@ export class RedlockTokens implements Checker {
 
   onStep(step: Step): void {
     if (step.kind !== "applied" || !this.isNew(step.group, step.index)) return;
-    const { entry } = step;
     this.#applied.set(step.group, step.index);
-    this.#quorumMax = Math.max(this.#quorumMax, entry.redlockQuorum ?? 0);
     for (const event of step.events?.list ?? []) {
       if (!("token" in event)) continue;
       const isMainPort =
         event.db === 0 && event.key.startsWith(REDLOCK_PREFIX) && event.kind !== "rejected";
       if (event.db === REDLOCK_LOCKS_DATABASE || isMainPort) this.#onEvent(event);
-      else if (isRedlockDatabase(event.db) && entry.redlockQuorum !== undefined) {
-        throw new Violation(this.name, `a vote for ${event.key} is reported as ${event.kind}`);
-      }
     }
   }
 
-  /**
-   * Call this when a client learns that it holds a lock. `votes` is the number of its votes that were cast while all
-   * groups counted votes, or Infinity if one vote is enough. Returns true if the client has a token.
-   */
-  clientHolds(key: string, owner: string, votes: number): boolean {
+  /** Call this when a client learns that it holds a lock. */
+  clientHolds(key: string, owner: string): void {
     const token = this.#tokens.get(owner);
-    if (token === undefined) {
-      if (votes === 0 || votes < this.#quorumMax) return false;
-      throw new Violation(this.name, `${owner} holds ${key} with ${votes} votes and no token`);
-    }
+    if (token === undefined)
+      throw new Violation(this.name, `${owner} holds ${key} without a token`);
     const before = this.#clientTokens.get(key) ?? -1n;
     if (token <= before) {
       throw new Violation(this.name, `holders of ${key} have the tokens ${before}, then ${token}`);
     }
     this.#clientTokens.set(key, token);
-    return true;
   }
 
   #onEvent({ kind, key, owner, token: text }: LockEvent): void {

@@ -8,7 +8,6 @@
  */
 import type { Prng } from "../../../src/base/prng.ts";
 import type { Reply } from "../../../src/base/reply.ts";
-import { FEATURES } from "../../../src/machine/feature-level.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import { Lane } from "../../../src/router/lane.ts";
 import { Violation } from "../checkers/checker.ts";
@@ -213,8 +212,7 @@ export class CollectionClients {
     end(PATIENCE_MS, null);
     const node = this.#random.pick(this.#world.nodes);
     const { up, retired, core } = node;
-    const isReady = core?.groups.every(({ summary }) => summary.level >= FEATURES.lockView);
-    if (!up || retired || isReady !== true) return;
+    if (!up || retired || core === null) return;
     this.#world.tally.add("operations");
     const sink = { context: { lane: new Lane() }, resolve: (reply: Reply) => end(0, reply) };
     node.request([{ ask: { kind: "operation", operation }, sink }]);

@@ -3,7 +3,6 @@ import type { Reply } from "../../../src/base/reply.ts";
 import { isError } from "../../../src/base/reply.ts";
 import { sha1Hex } from "../../../src/base/sha1.ts";
 import { MOVED } from "../../../src/machine/error-replies.ts";
-import { FEATURES } from "../../../src/machine/feature-level.ts";
 import type { ScriptHost, ScriptOutcome, ScriptRun } from "../../../src/machine/script/port.ts";
 
 /**
@@ -14,21 +13,15 @@ import type { ScriptHost, ScriptOutcome, ScriptRun } from "../../../src/machine/
 export const HOLD = "-- holds a lock in a hash or a sorted set";
 export const HOLD_SHA = sha1Hex(HOLD);
 
-export function hold(
-  { keys: [key = ""], args, level }: ScriptRun,
-  host: ScriptHost,
-): ScriptOutcome {
+export function hold({ keys: [key = ""], args }: ScriptRun, host: ScriptHost): ScriptOutcome {
   const [type, owner = "", leaseMs = "", permits, step] = args;
   const isHash = type !== "zset";
   const size = host.call([isHash ? "hlen" : "zcard", key]);
-  if (level < FEATURES.lockView || isError(size)) return { kind: "aborted", reply: MOVED };
+  if (isError(size)) return { kind: "aborted", reply: MOVED };
   if (step === "break") return { kind: "done", reply: host.call(["lock.break", key]) };
   if (type === "field") {
     const hasRoom = Number(size) < Number(permits);
-    return {
-      kind: "done",
-      reply: level < FEATURES.fieldExpiry ? null : holdField(host, key, args, hasRoom),
-    };
+    return { kind: "done", reply: holdField(host, key, args, hasRoom) };
   }
   const isHolder = isHash
     ? host.call(["hexists", key, owner]) === 1

@@ -202,5 +202,4 @@ class ElementClient {
   }
 }
 
-/** "Unknown command" can occur at the start, before the nodes know one another's feature level. */
-const EXPECTED = /^(?:TRYAGAIN|CLUSTERDOWN|MISCONF|UNKNOWN|ERR unknown command) ?/;
+const EXPECTED = /^(?:TRYAGAIN|CLUSTERDOWN|MISCONF|UNKNOWN) ?/;

@@ -10,12 +10,11 @@ import type { Reply } from "../../../src/base/reply.ts";
 import { OK } from "../../../src/base/reply.ts";
 import type { NodeCore } from "../../../src/core/node-core.ts";
 import { NX_WAIT_UNKNOWN } from "../../../src/group/error-replies.ts";
-import { FEATURES } from "../../../src/machine/feature-level.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import type { RoutedSink } from "../../../src/router/lane.ts";
 import { Lane } from "../../../src/router/lane.ts";
 import { ConnectionUse, NxShortWaits } from "../../../src/router/nx-short-waits.ts";
-import { levelOf, NxWait } from "../../../src/router/nx-wait.ts";
+import { NxWait } from "../../../src/router/nx-wait.ts";
 import { setNx } from "../../replica/world.ts";
 import { POLLED_KEY as KEY, SHARED_VALUE } from "../checkers/places.ts";
 import type { Clients } from "./clients.ts";
@@ -71,7 +70,7 @@ export class PlaceClients {
         sink.resolve(reply);
       };
       const resolve = (reply: Reply): void => {
-        if (reply !== null || levelOf(context, attempt) < FEATURES.nxPlaces) return end(reply);
+        if (reply !== null) return end(reply);
         const waitMs = waits.waitMs(attempt, use, startedAtMs, limitMs);
         if (waitMs === 0) {
           waits.keepPlace(attempt, { resolve: () => undefined }, "poller");

@@ -9,7 +9,6 @@ import type { Prng } from "../../../src/base/prng.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { OK } from "../../../src/base/reply.ts";
 import { isUnknown } from "../../../src/group/reply-outcome.ts";
-import { FEATURES } from "../../../src/machine/feature-level.ts";
 import { Lane } from "../../../src/router/lane.ts";
 import { NxWait } from "../../../src/router/nx-wait.ts";
 import { Violation } from "../checkers/checker.ts";
@@ -79,8 +78,7 @@ export class PollingClients {
     const { client, node, key, owner, ttlMs } = turn;
     const { clients, lockClients, swarm } = this.#world;
     const { core, process } = node;
-    const isAvailable = core?.groups.every(({ summary }) => summary.level >= FEATURES.nxWait);
-    if (core === null || process === null || isAvailable !== true || clients.stopped) {
+    if (core === null || process === null || clients.stopped) {
       this.#think(client);
       return;
     }

@@ -3,18 +3,15 @@
  * Redlock database of each node in its address list, and holds the lock once a majority of that list has agreed. Clients
  * update their lists at different times, as during a rollout.
  *
- * This is also the checker: in true time, no two clients hold one lock. Voting starts once every group has the feature
- * level that protects votes. From the level at which the first vote takes the lock, clients also use any part of the
- * list, or the main port of one node.
+ * This is also the checker: in true time, no two clients hold one lock. Clients also use any part of the list, or the
+ * main port of one node.
  */
 import type { NodeId, LogIndex } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { OK } from "../../../src/base/reply.ts";
-import { FEATURES } from "../../../src/machine/feature-level.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import type { GroupReplica } from "../../../src/replica/group-replica.ts";
-import { raiseRedlockLevel } from "../../../src/cluster/redlock-level.ts";
 import { redlockDatabase } from "../../../src/server/server.ts";
 import { Violation } from "../checkers/checker.ts";
 import { REDLOCK_PREFIX, RedlockTokens } from "../checkers/redlock-tokens.ts";
@@ -60,15 +57,11 @@ export class RedlockClients {
   start(): void {
     this.#after(200, () => {
       const { nodes } = this.#world;
-      if (nodes.some(({ up, core }) => up && protectsVotes(core?.replica.groups ?? []))) {
+      if (nodes.some(({ up, core }) => up && agreeOnMembers(core?.replica.groups ?? []))) {
         for (let client = 0; client < CLIENTS; client += 1) this.#attempt(this.#currentList());
         this.#changeMembers();
         return;
       }
-      const { process, core } = this.#random.pick(nodes);
-      process?.post(0, () => {
-        if (core !== null) raiseRedlockLevel(core);
-      });
       this.start();
     });
   }
@@ -110,11 +103,8 @@ export class RedlockClients {
   }
 
   #attempt(known: readonly NodeId[]): void {
-    const isExclusive = this.#world.nodes.some(
-      ({ up, core }) => up && hasLevel(core?.replica.groups ?? [], FEATURES.firstVote),
-    );
-    const way = isExclusive ? this.#random.pick(["all", "all", "part", "main"] as const) : "all";
-    if (known.length < (isExclusive ? 1 : 2)) {
+    const way = this.#random.pick(["all", "all", "part", "main"] as const);
+    if (known.length === 0) {
       this.#next(known);
       return;
     }
@@ -128,9 +118,6 @@ export class RedlockClients {
     const untilMs = events.nowMs + ttlMs * (1 - (2 * swarm.driftPpm) / 1_000_000) - 1;
     const [key, owner] = [this.#random.pick(REDLOCK_KEYS), `voter ${(this.#attempts += 1)}`];
     const attempt = { key, owner, list, untilMs, isMainPort: way === "main" };
-    const isCounted = this.#world.nodes.some(
-      ({ up, core }) => up && hasLevel(core?.replica.groups ?? [], FEATURES.redlockLocks),
-    );
     let votes = 0;
     let isOver = false;
     // Some requests are lost, so that many locks rest on a bare majority.
@@ -140,8 +127,8 @@ export class RedlockClients {
         if (isOver || 2 * votes <= list.length || events.nowMs >= untilMs) return;
         isOver = true;
         this.#granted(attempt);
-        const counted = isExclusive ? Infinity : isCounted ? votes : 0;
-        if (this.tokens.clientHolds(key, owner, counted)) tally.add("Redlock tokens");
+        this.tokens.clientHolds(key, owner);
+        tally.add("Redlock tokens");
       });
     }
     this.#after(ATTEMPT_MS, () => {
@@ -199,14 +186,8 @@ export class RedlockClients {
   }
 }
 
-/**
- * True if every group has the feature level that protects Redlock votes, and no group lags behind a membership change.
- */
-function protectsVotes(groups: readonly GroupReplica[]): boolean {
+/** True if no group lags behind a membership change. */
+function agreeOnMembers(groups: readonly GroupReplica[]): boolean {
   const lists = new Set(groups.map(({ members }) => members.map(({ id }) => id).join()));
-  return lists.size === 1 && groups.every(({ machine }) => machine.level >= FEATURES.voteFence);
-}
-
-function hasLevel(groups: readonly GroupReplica[], level: number): boolean {
-  return groups.length > 0 && groups.every(({ machine }) => machine.level >= level);
+  return lists.size === 1;
 }

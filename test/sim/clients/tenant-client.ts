@@ -14,7 +14,6 @@ import type { Prng } from "../../../src/base/prng.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { isError } from "../../../src/base/reply.ts";
 import { mergeOk } from "../../../src/commands/plans.ts";
-import { FEATURES } from "../../../src/machine/feature-level.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import { Lane } from "../../../src/router/lane.ts";
 import { Violation } from "../checkers/checker.ts";
@@ -55,7 +54,7 @@ export class TenantClient {
     this.#world = world;
     this.#random = random;
     this.#full = new FullTenantClient(world, random.split("full"), (ask, resolve) =>
-      this.#send(ask, resolve, FEATURES.releaseReserve),
+      this.#send(ask, resolve),
     );
   }
 
@@ -104,9 +103,9 @@ export class TenantClient {
         if (isError(reply) && reply.text.includes("LEASE")) this.#checkLease(key, reply);
       };
       const operation = expire(key, 2 * LEASE_MS);
-      this.#send({ kind: "operation", operation }, onExpire, FEATURES.finalLeases);
+      this.#send({ kind: "operation", operation }, onExpire);
     };
-    this.#send({ kind: "operation", operation: hashSet(key) }, onTaken, FEATURES.finalLeases);
+    this.#send({ kind: "operation", operation: hashSet(key) }, onTaken);
   }
 
   #checkLease(key: string, after: Reply): void {
@@ -130,11 +129,10 @@ export class TenantClient {
     return { kind: "transaction", watched: [], operations };
   }
 
-  /** Sends through a node that knows that `level` is in force. The reply may never arrive. */
-  #send(ask: Ask, resolve: (reply: Reply) => void, level: number = FEATURES.limitRollback): void {
+  /** The reply may never arrive. */
+  #send(ask: Ask, resolve: (reply: Reply) => void): void {
     const ready = this.#world.nodes.filter(
-      ({ up, retired, core }) =>
-        up && !retired && core?.groups.every(({ summary }) => summary.level >= level) === true,
+      ({ up, retired, core }) => up && !retired && core !== null,
     );
     if (ready.length === 0 || this.stopped) return;
     const later = (reply: Reply): void => {

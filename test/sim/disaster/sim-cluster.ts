@@ -105,10 +105,8 @@ export class SimCluster implements World, FaultyWorld {
     return this.nodes.filter(({ retired }) => !retired);
   }
 
-  /** Most runs with agents need named waits, which one older node disables. */
   get olderOdds(): number {
-    if (this.#isUpgraded) return 2 ** 31;
-    return (this.swarm.agents ?? null) === null ? 4 : 16;
+    return this.#isUpgraded ? 2 ** 31 : 4;
   }
 
   start(): void {

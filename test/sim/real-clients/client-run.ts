@@ -9,7 +9,6 @@ import { pause, type Clock } from "../../../src/client/clock.ts";
 import type { Platform } from "../../../src/client/platform.ts";
 import { clientSettings, type ClientOptions } from "../../../src/client/options.ts";
 import { HOLD_END_KINDS } from "../../../src/machine/events.ts";
-import { FEATURES } from "../../../src/machine/feature-level.ts";
 import { sentinelProblem } from "../checkers/sentinel.ts";
 import { EventQueue } from "../event-queue.ts";
 import { LASTING, planFaults, type Fault } from "../faults.ts";
@@ -72,10 +71,12 @@ export class ClientRun implements LinkWorld, ProgramWorld {
     this.faults = planFaults(root.split("faults"), this.swarm).filter(
       ({ id, name }) => !options.without.has(id) && !LASTING.has(name) && !name.startsWith("stall"),
     );
-    this.#cluster = new SimCluster(this, this.swarm, root.split("cluster"), { keys: KEYS });
-    const pinnedLevel = this.scenario.isNumbered ? 0 : FEATURES.numberedRequests - 1;
+    this.#cluster = new SimCluster(this, this.swarm, root.split("cluster"), {
+      keys: KEYS,
+      isUpgraded: this.scenario.isUpgraded,
+    });
     this.#cluster.frontEnd = (node) => {
-      const frontEnd = new FrontEnd(node, this.swarm, pinnedLevel);
+      const frontEnd = new FrontEnd(node, this.swarm);
       this.#frontEnds.set(node.id, frontEnd);
       frontEnd.onServe = (core) => {
         core.events.subscribe({ kinds: HOLD_END_KINDS }, (events) => {
@@ -229,7 +230,7 @@ export class ClientRun implements LinkWorld, ProgramWorld {
   }
 
   async #createUsers(): Promise<void> {
-    const { isTenant, isNumbered } = this.scenario;
+    const { isTenant } = this.scenario;
     const rules = ["on", "nopass", "~*", "+@all", ...(isTenant ? [`tenant=${TENANT}`] : [])];
     const commands = [
       ...(isTenant ? [["TENANT", "SET", TENANT, "RATE", String(TENANT_RATE)]] : []),
@@ -237,7 +238,6 @@ export class ClientRun implements LinkWorld, ProgramWorld {
       ["ACL", "SETUSER", USERS[1], ...rules],
     ];
     for (const args of commands) await this.#until(async () => this.#send("default", args));
-    if (!isNumbered) this.tally.add("runs without numbers");
   }
 
   #startClient(index: number): Client {

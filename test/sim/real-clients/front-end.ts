@@ -62,8 +62,7 @@ export class FrontEnd implements NodeFrontEnd {
   #isStopping = false;
   #hasClosedPorts = false;
 
-  /** `pinnedLevel` is the value of `--hold-feature-level`, or 0. */
-  constructor(node: SimNode, swarm: Swarm, pinnedLevel: number, heapBytes = Infinity) {
+  constructor(node: SimNode, swarm: Swarm, heapBytes = Infinity) {
     assert(loaded.ok, "the default configuration is valid");
     const { clock } = node;
     this.process = present(node.process, "the node is starting");
@@ -80,7 +79,6 @@ export class FrontEnd implements NodeFrontEnd {
       tell: () => node.core?.reportDemand(),
     };
     this.coreOptions = {
-      pinnedLevel,
       onAnswered: () => server.flush(),
       agents: () => server.agents,
       tenantMeter: server.traffic,

@@ -92,19 +92,18 @@ export class Program {
 
   async #hold(key: string): Promise<void> {
     const random = this.#random;
-    const { isOrdered } = this.#world.scenario;
     const permits = { permits: random.between(1, 2), limit: 3 };
     const mode =
       key === SEMAPHORE ? permits : random.pick(["exclusive", "shared", "shared"] as const);
     const terms = this.#drawTerms();
-    const reentrant = isOrdered && terms.bind !== true && random.chance(1, 3);
+    const reentrant = terms.bind !== true && random.chance(1, 3);
     const options = { ...terms, mode, reentrant };
     const lock = await this.#acquire(key, options);
     if (lock === null) return;
     if (random.chance(1, terms.bind === true ? 3 : 12)) this.#world.aimBreak(key);
     let { ttlMs = 0 } = terms;
     for (let steps = random.below(5); steps > 0 && !lock.signal.aborted; steps -= 1) {
-      const drawn = isOrdered ? random.below(6) : 0;
+      const drawn = random.below(6);
       if (drawn === 1) {
         const wanted = this.#drawTtl();
         // If the renewal fails, either lease may apply.
@@ -130,7 +129,7 @@ export class Program {
       this.doing = `waiting for the signal of the broken lock ${key}`;
       await pause(this.#clock, LONG_TTL_MS, lock.signal);
     }
-    if (!lock.signal.aborted || !isOrdered || reentrant || random.chance(1, 3)) {
+    if (!lock.signal.aborted || reentrant || random.chance(1, 3)) {
       await this.#release(lock);
       return;
     }
@@ -246,7 +245,7 @@ export class Program {
   #drawTerms(): AcquireOptions {
     const random = this.#random;
     const bind = random.chance(1, 5);
-    const isNamed = this.#world.scenario.isOrdered && random.chance(2, 3);
+    const isNamed = random.chance(2, 3);
     const isLimited = this.#world.scenario.limitsHolds && random.chance(1, 3);
     return {
       ...this.#drawWait(),
@@ -271,7 +270,7 @@ export class Program {
    * expires.
    */
   #drawTtl(): number {
-    return this.#random.pick([150, 400, this.#world.scenario.isNumbered ? LONG_TTL_MS : 1_000]);
+    return this.#random.pick([150, 400, LONG_TTL_MS]);
   }
 
   async #sleep(mostMs: number, signal?: AbortSignal): Promise<void> {

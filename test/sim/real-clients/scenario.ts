@@ -16,19 +16,11 @@ export interface Scenario {
   /**
    * - `all`: any fault.
    * - `restarts`: only graceful restarts, one at a time. No unlimited wait may fail.
-   * - `prompt`: only faults that never delay a request.
    * - `gateways`: only dropped and slow connections. The run ends with the checks of `drills.ts`.
    */
-  readonly theme: "all" | "restarts" | "prompt" | "gateways";
-  /** False if the cluster is held at a feature level without numbered requests. */
-  readonly isNumbered: boolean;
-  /**
-   * True if an old request cannot undo a newer one. Otherwise programs never change a hold or reuse an owner.
-   *
-   * Allowed by upgrading.md: "A delayed request can then shorten a lease that renew() has extended, undo an upgrade(),
-   * free a lock that its owner has acquired again, or keep a lock until its lease expires."
-   */
-  readonly isOrdered: boolean;
+  readonly theme: "all" | "restarts" | "gateways";
+  /** False if some members may start with the previous release. */
+  readonly isUpgraded: boolean;
   readonly isTenant: boolean;
   /** True if programs set `maxHoldMs` on some locks. */
   readonly limitsHolds: boolean;
@@ -38,31 +30,25 @@ export interface Scenario {
 }
 
 export function drawScenario(random: Prng): Scenario {
-  const isNumbered = random.chance(3, 4);
+  const isUpgraded = random.chance(3, 4);
   const drawn = random.below(10);
   let theme: Scenario["theme"] = "all";
   if (drawn === 0) theme = "restarts";
-  else if (drawn < 5 && !isNumbered) theme = "prompt";
   else if (drawn === 1) theme = "gateways";
   const isTenant = random.chance(1, 3);
-  const base = {
-    theme,
-    isNumbered,
-    isTenant,
-    isOrdered: isNumbered || theme === "prompt",
-  } as const;
+  const base = { theme, isUpgraded, isTenant };
   if (theme === "restarts" || theme === "gateways") {
     const faults: ClientFault[] = theme === "restarts" ? ["restart"] : ["drop", "slow"];
     return { ...base, faults, odds: { late: 0, slow: 0, lost: 0 }, limitsHolds: true };
   }
   const faults: ClientFault[] = ["break", "break", "client-pause"];
   if (isTenant) faults.push("rate-limit", "rate-limit");
-  if (theme === "all") faults.push("restart", "freeze", "drop", "slow");
+  faults.push("restart", "freeze", "drop", "slow");
   const odds = (): number => random.pick([0, 10, 30]);
   return {
     ...base,
     faults: faults.filter(() => random.chance(2, 3)),
-    odds: { late: theme === "all" ? odds() : 0, slow: odds(), lost: odds() },
+    odds: { late: odds(), slow: odds(), lost: odds() },
     limitsHolds: random.chance(1, 3),
   };
 }

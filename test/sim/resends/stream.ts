@@ -128,7 +128,7 @@ export class Stream {
   #connect(): Link | null {
     const { nodes, events } = this.#world;
     const { core, process } = this.#random.pick(nodes);
-    if (core === null || process === null || !core.router.supportsReceipts) return null;
+    if (core === null || process === null) return null;
     const link = new Link(events, this.#random, { core, process });
     this.#links = [...this.#links.filter((one) => one.isBusy || one === this.#link), link];
     return link;
