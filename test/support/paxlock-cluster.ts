@@ -24,6 +24,8 @@ export interface ClusterOptions {
   readonly tls?: TlsFiles | undefined;
   /** Proxies the peer connections, which are otherwise direct. It is closed with the cluster. */
   readonly network?: FlakyNetwork;
+  /** The loopback address of the peer ports. @default "127.0.0.1" */
+  readonly peerHost?: string;
   /** The checkout of another release, which the nodes run. */
   readonly root?: URL | undefined;
   /** Where the scratch directory with the nodes' data is created. @default the system's temporary directory */
@@ -108,7 +110,7 @@ export class PaxlockCluster {
 
   /** Where its peers reach the node. */
   peerAddress(id: number): string {
-    return `127.0.0.1:${this.#portsOf(id).peer}`;
+    return `${this.#options.peerHost ?? "127.0.0.1"}:${this.#portsOf(id).peer}`;
   }
 
   /** The data folder of a node. */

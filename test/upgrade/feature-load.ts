@@ -1,12 +1,13 @@
 /** A load that uses the additions of feature levels 2 to 5 and 13, and the queries that show what it has left. */
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { Words } from "../support/moves.ts";
 import { beginMove, followMove, openGroups, taken, textOf } from "../support/moves.ts";
+import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { RespError } from "../support/resp3-reader.ts";
 import { until } from "../support/until.ts";
+import { CHURN_PREFIX } from "./lock-report.ts";
 
 /** Longer than any test. Leases do not run while all nodes are down. */
 const LEASE_MS = 3_600_000;
@@ -15,6 +16,11 @@ const PASSWORD = "secret";
 export interface Ports {
   readonly client: number;
   readonly redlock: number;
+}
+
+/** Returns a node's client port, and the Redlock port of node 1, where the load takes its Redlock lock. */
+export function portsOf(cluster: PaxlockCluster, id: number): Ports {
+  return { client: cluster.clientPort(id), redlock: cluster.doorPort(1, "redlock") };
 }
 
 /** A read whose reply does not depend on the time. */
@@ -62,8 +68,8 @@ export class FeatureLoad {
     if (level >= 3) await this.#moves(client, name);
     await this.#sharedWhileAway(client, name);
     if (level >= 5) await this.#level5(client, name);
-    if (level >= FEATURES.fieldExpiry) await this.#fieldExpiry(client, name);
-    if (level >= FEATURES.scriptFuel) await this.#meteredScripts(client, name);
+    if (level >= 13) await this.#fieldExpiry(client, name);
+    if (level >= 13) await this.#meteredScripts(client, name);
   }
 
   async #usersAndTenants(client: RespClient, name: string): Promise<void> {
@@ -300,4 +306,18 @@ export async function answers(ports: Ports, queries: readonly Query[]): Promise<
     }
   }
   return found;
+}
+
+/** Takes and releases locks until the connection breaks. */
+export async function churn(client: RespClient, owner: string): Promise<void> {
+  try {
+    for (let round = 0; ; round += 1) {
+      const key = `${CHURN_PREFIX}${round % 5}`;
+      await client.call("LOCK.ACQUIRE", key, owner, LEASE_MS, "WAIT", 20);
+      await sleep(15);
+      await client.call("LOCK.RELEASE", key, owner);
+    }
+  } catch {
+    // The node was killed.
+  }
 }

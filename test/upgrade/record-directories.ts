@@ -12,16 +12,14 @@ import { cpSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { gzipSync } from "node:zlib";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import { beginMove } from "../support/moves.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import type { Paxlock } from "../support/paxlock-process.ts";
 import { paxlockCommand, withPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
-import type { RespClient } from "../support/resp-client.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import type { Ports, Query } from "./feature-load.ts";
-import { answers, FeatureLoad } from "./feature-load.ts";
+import { answers, churn, FeatureLoad } from "./feature-load.ts";
 import type { Recording } from "./recordings.ts";
 import { FOLDERS } from "./recordings.ts";
 import { releasedBuild } from "./released-build.ts";
@@ -39,22 +37,11 @@ const root = await releasedBuild(commit);
 // A released build has no `tsx`, so its nodes cannot run from the sources.
 process.env["PAXLOCK_TEST_BUILT"] = "1";
 
-/** Takes and releases locks until the connection breaks. */
-async function churn(client: RespClient, owner: string): Promise<void> {
-  for (let round = 0; ; round += 1) {
-    await client.call("LOCK.ACQUIRE", `churn:${round % 5}`, owner, 3_600_000, "WAIT", 20);
-    await sleep(15);
-    await client.call("LOCK.RELEASE", `churn:${round % 5}`, owner);
-  }
-}
-
 async function loadAndKill(ports: Ports, nodes: readonly Paxlock[]): Promise<readonly Query[]> {
   const load = new FeatureLoad(ports);
   await load.run("stored", level);
   await sleep(PAUSE_MS);
-  const workers = ["a", "b", "c"].map(async (owner) =>
-    churn(await load.connect(), owner).catch(() => null),
-  );
+  const workers = ["a", "b", "c"].map(async (owner) => churn(await load.connect(), owner));
   await load.run("logged", level);
   if (level >= 3) await beginMove(await load.connect(), "SLOTS", "0-8191", "TO", 2);
   await sleep(5);
@@ -104,7 +91,7 @@ async function save(name: string, directory: string, queries: readonly Query[]):
       queries.length === 0
         ? []
         : await withPaxlock(restart, async ({ port }) => {
-            if (level >= FEATURES.backup) saveBackup(name, port);
+            if (level >= 8) saveBackup(name, port);
             return answers({ client: port, redlock }, queries);
           });
     const recording: Recording = { name, commit, groups, queries, replies };
