@@ -56,6 +56,11 @@ export interface CurrentHold {
   readonly grantedByMs: WallMillis;
 }
 
+/** Shortens an owner's digest for display. Names stay unchanged. */
+export function briefOwner(owner: string): string {
+  return owner.replace(/^(sha256:[0-9a-f]{12})[0-9a-f]{52}$/, "$1…");
+}
+
 /** True if the two holds cannot have existed at the same time. */
 export function excludes(one: StoredHold, other: StoredHold | undefined): boolean {
   if (other === undefined || one.db !== other.db || one.owner === other.owner) return false;

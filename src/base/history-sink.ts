@@ -24,6 +24,11 @@ export const HISTORY_KINDS = [
 
 export type HistoryKind = (typeof HISTORY_KINDS)[number];
 
+/** The values of `--history-owners`. With `names`, owners that may be values are stored as digests. */
+export const OWNER_FORMS = ["names", "digest", "text"] as const;
+
+export type OwnerForm = (typeof OWNER_FORMS)[number];
+
 export interface HistoryClient {
   readonly address: string;
   readonly name: string;
@@ -51,6 +56,8 @@ export interface HistoryEvent {
   /** The SHA-256 of a long key in hex. If it is set, `key` is only the beginning. */
   readonly keyDigest?: string;
   readonly owner: string;
+  /** True if a `LOCK.*` command named the owner. Any other owner may be the value of an ordinary key. */
+  readonly isOwnerName?: boolean;
   readonly token: string;
   readonly mode: string;
   /** The remaining or requested lease. Null if it never expires or does not apply. */

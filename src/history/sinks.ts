@@ -1,12 +1,12 @@
 /** Opens the sinks that `--history` names, and adapts them to the exporter, which uses no promises. */
 import type { Writable } from "node:stream";
-import type { HistoryPort, HistorySink } from "../base/history-sink.ts";
+import type { HistoryPort, HistorySink, OwnerForm } from "../base/history-sink.ts";
 import type { Millis } from "../base/ids.ts";
 import type { HistoryTarget } from "../config/history-targets.ts";
 import { JsonLinesSink } from "./json-lines.ts";
 import { FileOutput, standardOutput } from "./line-output.ts";
 import { MongoSink } from "./mongo.ts";
-import { withOwnerDigests } from "./owner-digest.ts";
+import { withOwnerForm } from "./owner-digest.ts";
 import { PostgresSink } from "./postgres/sink.ts";
 
 /** How long a stopping node waits for a database that does not answer. */
@@ -16,7 +16,7 @@ interface SinkOptions {
   /** 0 for forever. */
   readonly keepMs: Millis;
   readonly stdout: Writable;
-  readonly digestsOwners: boolean;
+  readonly owners: OwnerForm;
 }
 
 export interface OpenSinks {
@@ -27,13 +27,11 @@ export interface OpenSinks {
 /** Connects to nothing yet, so it succeeds while a database is down. */
 export function openSinks(
   targets: readonly HistoryTarget[],
-  { keepMs, stdout, digestsOwners }: SinkOptions,
+  { keepMs, stdout, owners }: SinkOptions,
 ): OpenSinks {
   const sinks = targets.map((target) => ({ target, sink: sinkOf(target, keepMs, stdout) }));
   return {
-    ports: new Map(
-      sinks.map(({ target, sink }) => [target.name, portOf(sink, target, digestsOwners)]),
-    ),
+    ports: new Map(sinks.map(({ target, sink }) => [target.name, portOf(sink, target, owners)])),
     async close() {
       const closed = Promise.allSettled(sinks.map(async ({ sink }) => sink.close()));
       await Promise.race([closed, new Promise((resolve) => setTimeout(resolve, CLOSE_MS).unref())]);
@@ -54,19 +52,11 @@ function sinkOf({ kind, location }: HistoryTarget, keepMs: Millis, stdout: Writa
   }
 }
 
-export function portOf(
-  sink: HistorySink,
-  target: HistoryTarget,
-  digestsOwners: boolean,
-): HistoryPort {
+export function portOf(sink: HistorySink, target: HistoryTarget, owners: OwnerForm): HistoryPort {
   const explain = (thrown: unknown): string => withoutSecrets(causeOf(thrown), target);
   return {
     cursor: (progress, done) => void sink.cursor(progress).catch(explain).then(done),
-    store: (batch, done) =>
-      void sink
-        .store(digestsOwners ? withOwnerDigests(batch) : batch)
-        .catch(explain)
-        .then(done),
+    store: (batch, done) => void sink.store(withOwnerForm(batch, owners)).catch(explain).then(done),
     expire: (cluster, keepMs, done) =>
       void sink
         .expire(cluster, keepMs)

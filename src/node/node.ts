@@ -75,7 +75,7 @@ export async function startNode(
     busyMs: eventLoopBusyMs,
   });
   checkDirectory(configuration);
-  const sinks = await openHistorySinks(configuration, stdout, log);
+  const sinks = await openHistorySinks(configuration, stdout);
   // Bind the ports first, so that a port conflict leaves the data directory untouched.
   const tls = loadTls(configuration, log);
   const { address, port, ports, http } = await listenToAll(server, configuration, {
@@ -243,23 +243,12 @@ function openLockLog(
 
 /** Returns null if the node names no sink. */
 async function openHistorySinks(
-  {
-    history,
-    historyKeys,
-    historyKeepMs: keepMs,
-    historyDigestsOwners: digestsOwners,
-  }: Configuration,
+  { history, historyKeepMs: keepMs, historyOwners: owners }: Configuration,
   stdout: Writable,
-  log: Logger,
 ): Promise<OpenSinks | null> {
   if (history.length === 0) return null;
-  if (historyKeys.length === 0 && !digestsOwners) {
-    log.warn(
-      "history stores the value of every string key as its owner, including any sessions or API keys; select the locks with --history-keys, or use --history-owners digest",
-    );
-  }
   const { openSinks } = await import("../history/sinks.ts");
-  return openSinks(history, { keepMs, stdout, digestsOwners });
+  return openSinks(history, { keepMs, stdout, owners });
 }
 
 /** Returns null if no collector is configured. The OpenTelemetry packages are loaded only when needed. */

@@ -1,11 +1,13 @@
 /** The history outbox of one group, and the settings that the options of several nodes result in. */
 import * as assert from "uvu/assert";
-import type { HistoryEvent } from "../../src/base/history-sink.ts";
+import type { HistoryEvent, OwnerForm } from "../../src/base/history-sink.ts";
 import { LOCK_FLUSH_EVENTS_MAX } from "../../src/base/limits.ts";
-import { withOwnerDigests } from "../../src/history/owner-digest.ts";
+import { ownerDigest, withOwnerForm } from "../../src/history/owner-digest.ts";
 import { storedKey, storedText } from "../../src/history/stored-text.ts";
+import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { HistoryOptions, HistorySettings } from "../../src/machine/history/settings.ts";
 import { decodeClusterHistory, NO_HISTORY_OPTIONS } from "../../src/machine/history/settings.ts";
+import { nxSessionId } from "../../src/machine/locks/polling/nx-request.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { batchOf } from "../history/events.ts";
 import { golden } from "../support/golden.ts";
@@ -35,8 +37,7 @@ function configure(version: number, changes: Partial<HistorySettings> = {}): Ope
   };
 }
 
-function recording(changes: Partial<HistorySettings> = {}): LockRig {
-  const rig = new LockRig();
+function recording(changes: Partial<HistorySettings> = {}, rig = new LockRig()): LockRig {
   rig.apply(configure(1, changes));
   return rig;
 }
@@ -72,7 +73,7 @@ suite("machine/history", (test) => {
   });
 
   test("the stored form of events has its golden bytes", () => {
-    const rig = recording();
+    const rig = recording({}, new LockRig({ level: FEATURES.ownerNames - 1 }));
     rig.from(
       "10.0.0.1:5 web ann",
       asking("k", "a"),
@@ -280,12 +281,42 @@ suite("machine/history", (test) => {
     assert.is(loss?.missing, attempts.length - (sequence - 2));
   });
 
+  test("by default, the sinks get the names of LOCK.* owners, and only digests of values", () => {
+    const rig = recording({ renewals: true });
+    rig.acquire("named", "ann");
+    rig.apply(asking("named", "bob"), asking("named", "eve", WAIT), releasing("named", "ann"));
+    // An operator's commands must not turn a value into a name, nor must a value inherit the name of a holder.
+    rig.apply(lock("plain", "secret-1", 1_000), lock("plain", "secret-2", 1_000));
+    rig.apply(renewing("plain", "secret-1", 2_000));
+    rig.apply(asking("plain", "secret-3", { ...WAIT, session: nxSessionId("1") }));
+    rig.apply({ kind: "lock-break", db: 0, key: "plain", reason: "stuck", address: "" });
+    rig.apply({ ...lock("named", "secret-4", 1_000), when: "always" });
+    rig.apply(asking("scripted", "secret-5", { session: "" }));
+    rig.pass(5_000).apply();
+    const batch = { ...batchOf("s", 0, []), events: eventsOf(rig) };
+    const ownersIn = (form: OwnerForm): string[] =>
+      [...new Set(withOwnerForm(batch, form).events.map(({ owner }) => owner))].slice(1);
+
+    const [names, values] = [["ann", "bob", "eve"], [1, 2, 3, 4, 5].map((one) => `secret-${one}`)];
+    assert.equal(ownersIn("text"), [...names, ...values]);
+    assert.equal(ownersIn("names"), [...names, ...values.map(ownerDigest)]);
+    assert.equal(ownersIn("digest"), [...names, ...values].map(ownerDigest));
+  });
+
+  test("an event that was recorded without the kind of its owner is stored with a digest", () => {
+    const rig = recording({}, new LockRig({ level: FEATURES.ownerNames - 1 }));
+    rig.acquire("k", "ann");
+    const batch = { ...batchOf("s", 0, []), events: eventsOf(rig) };
+
+    assert.is(withOwnerForm(batch, "names").events.at(-1)?.owner, ownerDigest("ann"));
+  });
+
   test("if the history stores owners as digests, the error for a deadlock reveals no owner", () => {
     const batch = batchOf("s", 0, [
       { kind: "deadlock", owner: "secret", detail: "DEADLOCK secret -> b -> secret" },
     ]);
 
-    assert.not.match(JSON.stringify(withOwnerDigests(batch)), "secret");
+    assert.not.match(JSON.stringify(withOwnerForm(batch, "digest")), "secret");
   });
 
   test("a group ignores history settings that are older than its own", () => {

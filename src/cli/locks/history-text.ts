@@ -1,6 +1,7 @@
 /** The tables of `paxlock history`. Stored text has no control characters, so it is safe to print. */
 import { formatDuration } from "../../base/format-duration.ts";
 import type { HistoryAnswer, StoredEvent } from "../../base/history-query.ts";
+import { briefOwner } from "../../base/history-query.ts";
 import type { HistoryClient } from "../../base/history-sink.ts";
 import { HISTORY_END_KINDS } from "../../base/history-sink.ts";
 import type { WallMillis } from "../../base/ids.ts";
@@ -31,7 +32,7 @@ export function eventsText(answer: HistoryAnswer, zone: TimeZone, hasKey: boolea
     event.tenant,
     hasDatabases ? String(event.db) : "",
     hasKey || event.kind === "admin" ? "" : shown(event.key),
-    event.owner && shown(event.owner),
+    event.owner && shown(briefOwner(event.owner)),
     event.mode,
     event.token ?? "",
     clientText(event.client),
@@ -46,12 +47,12 @@ export function stateText({ holds, waiters, toMs }: HistoryAnswer, zone: TimeZon
   const head = ["owner", "state", "mode", "token", "since", "until", "client"];
   const rows = [
     ...holds.map(({ owner, mode, token, acquiredMs, endedMs, status, client }) => [
-      ...[shown(owner), "held", mode, token, at(acquiredMs)],
+      ...[shown(briefOwner(owner)), "held", mode, token, at(acquiredMs)],
       endedMs !== null ? `${at(endedMs)} (${status})` : status === "unknown" ? "?" : "still held",
       clientText(client),
     ]),
     ...waiters.map(({ owner, mode, timeMs, client }) => [
-      ...[shown(owner), "waited", mode, "", at(timeMs), "", clientText(client)],
+      ...[shown(briefOwner(owner)), "waited", mode, "", at(timeMs), "", clientText(client)],
     ]),
   ];
   const title = rows.length === 0 ? "No holder or waiter is recorded" : "Holders and waiters";

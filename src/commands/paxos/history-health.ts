@@ -35,9 +35,9 @@ export function historyWarnings(reports: readonly Report[]): string[] {
     return `history sink ${sink} has a gap: events were lost ${Math.floor(ageMs / 60_000)} min ago (${total} counted since the sink was added)`;
   });
   const plain = reports.filter(({ history }) => history?.owners === "text");
-  if (plain.length > 0 && reports.some(({ history }) => history?.owners === "digest")) {
+  if (plain.length > 0 && plain.length < reports.filter(({ history }) => history?.owners).length) {
     warnings.push(
-      `history stores owners as text on ${nodeList(plain)}; give all nodes --history-owners digest`,
+      `history stores owners as text on ${nodeList(plain)}; give all nodes the same release and --history-owners`,
     );
   }
   return warnings;

@@ -1,4 +1,5 @@
 /** The options that the help lists under "History". */
+import { OWNER_FORMS } from "../../base/history-sink.ts";
 import { HISTORY_PATTERN_BYTES_MAX } from "../../base/limits.ts";
 import { KB, MB, GB, SECONDS_MAX, keyPatterns, SECONDS, SIZE, YES_OR_NO } from "./common.ts";
 import type { Option } from "./kinds.ts";
@@ -58,20 +59,19 @@ export const HISTORY_OPTIONS = [
     meaning:
       "Limits history to keys that match these patterns. If nodes disagree, all their patterns apply.",
     zero: "empty: all keys",
-    danger:
-      "The value of a recorded string key is stored as its owner, so exclude keys that hold secrets.",
+    danger: "The history has no events of other keys, and queries for them warn.",
   },
   {
     name: "history-owners",
     section: "History",
     kind: "choice",
-    choices: ["text", "digest"],
+    choices: OWNER_FORMS,
     placeholder: "form",
-    default: "text",
+    default: "names",
     meaning:
-      "Whether history stores owners, including string values, as text or as SHA-256 digests.",
+      "How history stores owners. With names, the owners of LOCK.* commands are text, and the values of keys are SHA-256 digests. The other forms apply to both.",
     danger:
-      "It applies to the events that this node exports, so use the same value on all nodes. A digest does not hide a value that can be guessed.",
+      "With text, the sinks store the value of every recorded key, such as sessions and API keys. Use the same value on all nodes.",
   },
   {
     name: "history-renewals",

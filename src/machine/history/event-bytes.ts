@@ -7,7 +7,8 @@
  * ```
  * The low six bits of `flags` say which optional fields follow, and the high two bits are the mode. The `key` of a
  * `settings` event is a {@link Recording} as JSON, and that of an `untracked` event is empty or an
- * {@link UnnumberedLoss} as JSON. If the high bit of `kind` is set, `key` is a {@link shortenedKey}.
+ * {@link UnnumberedLoss} as JSON. If the high bit of `kind` is set, `key` is a {@link shortenedKey}. The next bit is
+ * set if `owner` is a name, and not a value.
  */
 import type { ByteReader, ByteWriter } from "../../base/bytes.ts";
 import type { ClientIdentity } from "../../base/client-identity.ts";
@@ -52,6 +53,7 @@ const KINDS = Object.keys(KIND_CODES).map((kind, code) =>
 const MODES = ["exclusive", "shared", "permits"] as const;
 const MODE_SHIFT = 6;
 const SHORTENED_KEY = 0x80;
+const OWNER_NAME = 0x40;
 const [TENANT, LEASE, WAITED, REQUEST, DETAIL, ACTOR] = [1, 2, 4, 8, 16, 32];
 
 /** Finds the group in the notice of `Outbox.recordAbandoned`, whose text is fixed by its feature level. */
@@ -63,6 +65,7 @@ export interface RecordedEvent {
   readonly key: string;
   readonly isKeyShortened?: boolean;
   readonly owner: string;
+  readonly isOwnerName?: boolean;
   readonly token: string;
   readonly mode: LockMode;
   readonly leaseMs: Millis | null;
@@ -85,7 +88,11 @@ export function writeEvent(
   clock: { readonly wallMs: WallMillis; readonly lockVersion: number },
 ): void {
   const { mode, leaseMs, waitedMs, request, detail, actor } = event;
-  writer.u8(KIND_CODES[event.kind] | (event.isKeyShortened === true ? SHORTENED_KEY : 0));
+  writer.u8(
+    KIND_CODES[event.kind] |
+      (event.isKeyShortened === true ? SHORTENED_KEY : 0) |
+      (event.isOwnerName === true ? OWNER_NAME : 0),
+  );
   writer.u8(
     (tenant === null ? 0 : TENANT) |
       (leaseMs === null ? 0 : LEASE) |
@@ -131,13 +138,15 @@ export function readEvent(
   sequence: number,
   clients: Map<ClientIdentity, HistoryClient>,
 ): HistoryEvent {
-  const code = reader.u8();
+  const first = reader.u8();
+  const code = first & ~OWNER_NAME;
   const flags = reader.u8();
   const kind = KINDS[code & ~SHORTENED_KEY] ?? "admin";
   // The properties are in the order of the bytes.
   const event: HistoryEvent = {
     sequence,
     kind,
+    isOwnerName: first !== code,
     mode: kind === "admin" ? "" : (MODES[flags >> MODE_SHIFT] ?? ""),
     db: reader.u8(),
     wallMs: reader.number(),

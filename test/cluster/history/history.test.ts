@@ -135,7 +135,7 @@ suite("cluster/history", (test) => {
     const world = started({
       history: (node, scheduler) => {
         const options = history(node, scheduler);
-        return options && { ...options, digestsOwners: node !== 2 };
+        return options && { ...options, owners: node === 2 ? "text" : "names" };
       },
     });
     world.pass(16_000);

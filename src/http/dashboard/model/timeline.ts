@@ -1,4 +1,5 @@
 /** Turns the history of one lock into the lanes, bars and marks of its timeline. */
+import { briefOwner } from "../../../base/history-query.ts";
 import { groupBy } from "../../../base/group-by.ts";
 import {
   excludes,
@@ -195,7 +196,8 @@ function requestItems(
 }
 
 function subject({ owner, client }: StoredLock): string {
-  return client === null ? brief(owner) : `${brief(owner)} (${pastClientText(client)})`;
+  const name = brief(briefOwner(owner));
+  return client === null ? name : `${name} (${pastClientText(client)})`;
 }
 
 function cause({ actor, detail }: StoredEvent): string {
@@ -211,7 +213,7 @@ function lanesOf(items: readonly Item[]): Lane[] {
     const owners = new Set(own.map(({ of }) => of.owner)).size;
     const client = own[0] === undefined ? "" : clientOf(own[0].of);
     const subtitle = isByOwner ? client : `${owners} ${owners === 1 ? "owner" : "owners"}`;
-    return { title, subtitle, items: own };
+    return { title: briefOwner(title), subtitle, items: own };
   });
   if (lanes.length <= LANES_MAX) return lanes;
   const busiest = new Set(

@@ -1,6 +1,6 @@
 /** A table of recorded events, newest first. */
 import type { VNode } from "preact";
-import type { StoredEvent } from "../../../base/history-query.ts";
+import { briefOwner, type StoredEvent } from "../../../base/history-query.ts";
 import { DATABASES } from "../../../base/limits.ts";
 import { duration, instant, pastClientText } from "../model/format.ts";
 import { isShortened } from "../model/search.ts";
@@ -47,7 +47,7 @@ export function EventTable({ events, hasKeys, empty, note }: Props): VNode {
           cell: ({ kind, owner, client }) =>
             kind !== "admin" && (
               <>
-                <UserText text={owner} />
+                <UserText text={briefOwner(owner)} />
                 <div class="muted">{pastClientText(client)}</div>
               </>
             ),
