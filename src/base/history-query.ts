@@ -102,6 +102,8 @@ export const HISTORY_WARNINGS = {
   "keys-excluded": "Keys that this query asks about were not recorded, because of --history-keys",
   "not-exported": "Events after this time may not have reached the database yet",
   "other-cluster": "Since a split, another cluster has these locks and records their events",
+  unverified:
+    "Another cluster's groups cannot be asked, so events that they have not exported and holds without a recorded grant may be missing",
   "grant-missing": "The grant of a hold was not recorded, so it may have begun later",
   "end-missing": "The end of a hold may have been lost, so it may have ended earlier",
   clock: "A clock went backwards, so trust the order of events and tokens rather than their times",

@@ -49,6 +49,8 @@ export interface ExportProgress {
 export interface Scope extends Pick<Period, "cluster" | "tenantId"> {
   /** The key patterns that the cluster is known to record now. The event that set them may be lost or not exported yet. */
   readonly keys: readonly string[];
+  /** True if the queried cluster is not the one that answers. */
+  readonly isOther?: boolean;
   /** True if a split is known to have created the cluster. */
   readonly isSplitOff?: boolean;
   /** The holds that the queried lock has in the cluster, read before the export's progress. Null if the read failed. */
@@ -58,7 +60,7 @@ export interface Scope extends Pick<Period, "cluster" | "tenantId"> {
 /** Returns null if the database does not know the cluster. `progress` must be from before the call. */
 export async function answerQuestion(
   reader: HistoryReader,
-  { cluster, tenantId, keys, isSplitOff, currentHolds = [] }: Scope,
+  { cluster, isOther, tenantId, keys, isSplitOff, currentHolds = [] }: Scope,
   question: HistoryQuestion,
   progress: ExportProgress,
 ): Promise<HistoryAnswer | null> {
@@ -98,6 +100,7 @@ export async function answerQuestion(
   if ((fromMs ?? period.toMs) < startMs || (lacksOrigin && !(await hasChangedSince(asked, 0))))
     warnings.push(warning("before-start", null, startMs));
   if (question.isForeign === true) warnings.push(warning("other-cluster", null, null));
+  if (isOther === true) warnings.push(warning("unverified", null, null));
   const exportedMs = exportedUntil(coverage, progress);
   if ((toMs ?? progress.nowMs) > exportedMs)
     warnings.push(warning("not-exported", exportedMs, null));

@@ -72,7 +72,7 @@ export class HistoryQueries implements HistoryQueryPort {
       const isLive = cluster === own && !isForeign && question.wants !== "events";
       const currentHolds = isLive ? await this.#options.currentHolds?.(question) : [];
       const keys = cluster === own ? settings.keys : [];
-      const scope = { cluster, tenantId, isSplitOff, keys, currentHolds };
+      const scope = { cluster, isOther: cluster !== own, tenantId, isSplitOff, keys, currentHolds };
       const progress =
         cluster === own
           ? await this.#options.progress()

@@ -289,6 +289,18 @@ const CASES: Record<string, (world: World) => Promise<void>> = {
     });
   },
 
+  async "an answer about another cluster warns, even before that cluster's newest event"({
+    url,
+    sink,
+  }) {
+    // Group 1 has stopped exporting, and group 2 goes on.
+    await append(sink, "x-1-a", [{ token: "1" }], "old@x");
+    await append(sink, "x-2-a", [{ key: "other", token: "1", atMs: DAY_MS }], "old@x");
+    const early = { cluster: "old", fromMs: START_MS + 5, toMs: START_MS + 10 };
+    assert.equal(codesOf(await ask(url, { cluster: "new@y", keys: [] }, early)), ["unverified"]);
+    assert.equal(codesOf(await ask(url, { cluster: "old@x", keys: [] }, early)), []);
+  },
+
   async "an answer warns about times at which its key was not recorded"({ url, sink }) {
     const change = (
       day: number,

@@ -225,6 +225,19 @@ suite("cluster/history", (test) => {
     assert.equal(marksOfGroup(), []);
   });
 
+  test("a split is not committed while a sink lacks events of a leaving group", () => {
+    const sinks = new Sinks(() => ["hung"]);
+    const rig = new SplitWorld({ history: sinks.history });
+    rig.prepare(1);
+    assert.match(rig.split(1, "commit force"), "a history sink has not stored the events of group");
+
+    sinks.isHung = false;
+    for (const node of rig.world.up) restart(node);
+    rig.world.pass(5_000);
+    rig.awaitStage(1, "ready");
+    assert.is(rig.split(1, "commit"), "OK");
+  });
+
   test("after a split, each cluster records under its own id, and the old one stops tracking the tenant", () => {
     const sinks = new Sinks(() => ["db"]);
     const rig = new SplitWorld({ history: sinks.history });
