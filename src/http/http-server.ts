@@ -8,6 +8,7 @@ import { HTTP_BODY_BYTES_MAX, HTTP_HEAD_BYTES_MAX, KEY_BYTES_MAX } from "../base
 import { DEFAULT_USER } from "../commands/access/acl-user.ts";
 import { infoSpec } from "../commands/redis/info.ts";
 import type { Settings } from "../config/settings.ts";
+import { splitPatterns } from "../machine/keyspace/pattern-list.ts";
 import { listenerOptions, secureListener, type ClientTls } from "../transport/tls.ts";
 import { readiness, READINESS_QUERY, voting, type Phase } from "./health.ts";
 import * as answers from "./answers.ts";
@@ -69,12 +70,15 @@ const HEALTH: ReadonlySet<string> = new Set(["/livez", "/readyz"]);
 export interface HttpOptions {
   /** Host names that requests without a password may use, in addition to localhost and IP addresses. */
   readonly allowedHosts?: readonly string[];
+  /** The value of `--metrics-patterns`. */
+  readonly metricsPatterns?: string;
   readonly requestTimeoutMs?: number;
 }
 
 export class HttpServer {
   readonly #settings: Settings;
   readonly #allowedHosts: readonly string[];
+  readonly #metricsPatterns: readonly string[];
   readonly #requestTimeoutMs: number;
   readonly #listeners: FastifyInstance[] = [];
   readonly #connections = new HttpConnections();
@@ -86,6 +90,7 @@ export class HttpServer {
   constructor(settings: Settings, options: HttpOptions = {}) {
     this.#settings = settings;
     this.#allowedHosts = options.allowedHosts ?? [];
+    this.#metricsPatterns = splitPatterns(options.metricsPatterns ?? "");
     this.#requestTimeoutMs = options.requestTimeoutMs ?? REQUEST_TIMEOUT_MS;
   }
 
@@ -248,7 +253,11 @@ export class HttpServer {
       async (request, reply) => {
         if (this.#metrics === null || this.#serving === null) return sendProblem(reply, STARTING);
         const [metrics, { server }] = [this.#metrics, this.#serving];
-        const patterns = await patternMetrics(server, accessFor(request, server));
+        const patterns = await patternMetrics(
+          server,
+          accessFor(request, server),
+          this.#metricsPatterns,
+        );
         const text = await metrics.textFor(historyFor(request, server));
         return reply.type(metrics.contentType).send(`${text}\n${patterns}`);
       },

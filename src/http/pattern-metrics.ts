@@ -6,8 +6,10 @@ import { maySeePattern } from "../commands/access/visibility.ts";
 import { allDatabases, lockStatsSpec, tenantNames } from "../commands/lock/lock-stats.ts";
 import type { ServerPort } from "../commands/server-port.ts";
 import { escapedText } from "../history/stored-text.ts";
+import { matchesGlob } from "../machine/keyspace/glob.ts";
 import { shownDatabase } from "../machine/namespace.ts";
 import { leaseWarning } from "../statistics/lease-warning.ts";
+import { exampleOf } from "../statistics/name-pattern.ts";
 import type { PatternCounts } from "../statistics/report.ts";
 import { ranked } from "../statistics/report.ts";
 import type { Counts } from "../statistics/tally.ts";
@@ -72,17 +74,32 @@ const OTHERS = "[other]";
 const HIDDEN = "[hidden]";
 
 /**
- * A monitoring user has no key permissions, and sees all patterns if a rule names LOCK.STATS. Key permissions would
- * also reveal the owners of locks. Any other user sees the same patterns as with that command.
+ * Returns the `pattern` label of a row, and whether only this row has it. A pattern may be a whole key name, such as an
+ * e-mail address, so a user that may not read its keys gets only text that the operator has listed.
  */
-function maySee(access: Access, { db, pattern }: PatternCounts): boolean {
-  if (access.denial(lockStatsSpec, [lockStatsSpec.name]) !== null) return false;
-  if (access.keys === "") return access.commands.split(" ").includes(`+${lockStatsSpec.name}`);
-  return maySeePattern({ db: 0, access }, db, pattern);
+function labelOf(
+  { db, pattern }: PatternCounts,
+  access: Access,
+  listed: readonly string[],
+): { readonly label: string; readonly isOwn: boolean } {
+  const mayRead =
+    access.denial(lockStatsSpec, [lockStatsSpec.name]) === null &&
+    maySeePattern({ db: 0, access }, db, pattern);
+  if (pattern === null) return { label: mayRead ? OTHERS : HIDDEN, isOwn: mayRead };
+  if (mayRead || listed.includes(pattern)) return { label: escapedText(pattern), isOwn: true };
+  const wider = listed.find((one) => matchesGlob(one, exampleOf(pattern, "*")));
+  return { label: wider === undefined ? HIDDEN : escapedText(wider), isOwn: false };
 }
 
-/** Hidden patterns keep their gauges under one label, so that their alerts still fire. */
-export async function patternMetrics(server: ServerPort, access: Access): Promise<string> {
+/**
+ * Rows that share a label keep their gauges, so that their alerts still fire. They have no counters, whose sum would
+ * fall whenever a row is dropped.
+ */
+export async function patternMetrics(
+  server: ServerPort,
+  access: Access,
+  listed: readonly string[],
+): Promise<string> {
   const { collector } = server.lockStatistics;
   const rows = allDatabases(server).flatMap((db) =>
     (collector?.rowsOf(db) ?? [])
@@ -93,17 +110,16 @@ export async function patternMetrics(server: ServerPort, access: Access): Promis
   const exported = ranked(rows, "recent")
     .slice(0, NAME_PATTERNS_EXPORTED_MAX)
     .map((counts) => {
-      const { db, pattern } = counts;
-      const isHidden = !maySee(access, counts);
-      const shown = isHidden ? HIDDEN : pattern === null ? OTHERS : escapedText(pattern);
-      const labels = { tenant: tenants.get(db) ?? "", db: shownDatabase(db), pattern: shown };
-      return { counts, isHidden, labels };
+      const { db } = counts;
+      const { label, isOwn } = labelOf(counts, access, listed);
+      const labels = { tenant: tenants.get(db) ?? "", db: shownDatabase(db), pattern: label };
+      return { counts, isOwn, labels };
     });
 
   const registry = new Registry();
   const common = { labelNames: ["tenant", "db", "pattern", "event"], registers: [registry] };
   const events = new Counter({ ...EVENTS_METRIC, ...common });
-  for (const { counts, labels } of exported.filter(({ isHidden }) => !isHidden)) {
+  for (const { counts, labels } of exported.filter(({ isOwn }) => isOwn)) {
     const total = counts.row.total();
     for (const [event, name] of Object.entries(EVENTS))
       events.inc({ ...labels, event }, total[name]);
@@ -114,7 +130,7 @@ export async function patternMetrics(server: ServerPort, access: Access): Promis
       const value = read(counts);
       return value === null ? [] : [{ labels, value }];
     });
-    // Of several hidden patterns, the highest value remains.
+    // Of several rows with one label, the highest value remains.
     for (const { labels, value } of samples.sort((one, other) => one.value - other.value))
       gauge.set(labels, value);
   }

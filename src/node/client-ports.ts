@@ -129,7 +129,10 @@ async function listenToHttp(
   const { httpPort, httpsPort, httpsAuthClients } = configuration;
   if (httpPort === 0 && httpsPort === 0) return null;
   const { HttpServer: Http } = await import("../http/http-server.ts");
-  const http = new Http(settings, { allowedHosts: configuration.httpAllowedHosts });
+  const http = new Http(settings, {
+    allowedHosts: configuration.httpAllowedHosts,
+    metricsPatterns: configuration.metricsPatterns,
+  });
   for (const [port, option, secured] of [
     [httpPort, "--http-port", null],
     [httpsPort, "--https-port", tls && { ...tls, authClients: httpsAuthClients }],

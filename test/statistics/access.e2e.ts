@@ -100,8 +100,25 @@ suite("statistics/access", (test) => {
         old: ["[hidden]"],
         reader: ["[hidden]"],
         app: ["[hidden]", "job:*"],
-        prometheus: ["job:*", "private:*", "secret:*"],
+        prometheus: ["[hidden]"],
       });
+    });
+  });
+
+  test("a listed pattern is a label for every user, and never reveals the names that it matches", async () => {
+    const port = await freePort();
+    const args = ["--http-port", String(port), "--metrics-patterns", "job:*,signup:*"];
+    await withPaxlock({ args }, async (node) => {
+      await lock(await node.client(), "job:1", "signup:ann@example.com", "secret:1");
+      await logIn(node, "prometheus", "+info");
+      const headers = { authorization: "Bearer prometheus:x" };
+      const text = await (await fetch(`http://127.0.0.1:${port}/metrics`, { headers })).text();
+      const labelsOf = (metric: string) =>
+        [...new Set(text.match(new RegExp(`(?<=^${metric}.*pattern=")[^"]*`, "gm")))].sort();
+
+      assert.equal(labelsOf("paxlock_pattern_lease_too_short"), ["[hidden]", "job:*", "signup:*"]);
+      assert.equal(labelsOf("paxlock_pattern_events_total"), ["job:*"]);
+      assert.not.match(text, "example.com");
     });
   });
 

@@ -100,7 +100,7 @@ async function checkPage(cluster: PaxlockCluster): Promise<void> {
 /** Evaluates the real rules on the nodes' real metrics, scraped as the user of `paxlock init`. */
 async function checkAlert(cluster: PaxlockCluster, scratch: string): Promise<void> {
   const admin = await cluster.node(1).client();
-  await admin.call("ACL", "SETUSER", "prometheus", "on", ">x", "+info", "+lock.stats");
+  await admin.call("ACL", "SETUSER", "prometheus", "on", ">x", "+info");
   const series = [];
   for (const id of cluster.ids) {
     const text = await until("the node knows the user", async () => {
@@ -128,7 +128,10 @@ suite(
   "statistics/overrun",
   (test) => {
     test("paxlock top, the page and the alert name the overrun pattern, and no other", async () => {
-      const options = { doors: ["http"], args: ["--groups", "3"] } as const;
+      const options = {
+        doors: ["http"],
+        args: ["--groups", "3", "--metrics-patterns", "report:*"],
+      } as const;
       await withPaxlockCluster(options, async (cluster, scratch) => {
         await addManualTenant(cluster);
         const cwd = join(scratch, "programs");

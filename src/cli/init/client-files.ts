@@ -11,7 +11,7 @@ export const SCRAPE_FILE = "scrape.yaml";
 export const PROMETHEUS = "prometheus";
 
 /** The ACL rules of that user. */
-export const PROMETHEUS_RULES = ["+info", "+lock.stats"];
+export const PROMETHEUS_RULES = ["+info"];
 
 export const APP_NAME = "[A-Za-z0-9][A-Za-z0-9_-]{0,63}";
 

@@ -1,5 +1,5 @@
 /** The options that the help lists under "Logs". */
-import { SECONDS_MAX, MILLISECONDS, YES_OR_NO } from "./common.ts";
+import { KB, keyPatterns, SECONDS_MAX, MILLISECONDS, YES_OR_NO } from "./common.ts";
 import type { Option } from "./kinds.ts";
 
 /** Log levels, from most to least verbose. */
@@ -86,6 +86,19 @@ export const LOGS_OPTIONS = [
     default: true,
     meaning: "Collects lock statistics by name pattern for the groups that this node leads.",
     danger: "With no, nothing reports leases that are too short. Use the same value on all nodes.",
+  },
+  {
+    name: "metrics-patterns",
+    section: "Logs",
+    kind: "syntax",
+    syntax: keyPatterns(16 * KB),
+    placeholder: "patterns",
+    default: "",
+    meaning:
+      "Name patterns that the metrics may use as labels for a user that cannot read their keys. The label is the listed pattern, never a lock's name.",
+    zero: "empty: such a user sees [hidden]",
+    danger:
+      "Everyone who can read the metrics sees these patterns. Use the same value on all nodes.",
   },
   {
     name: "otlp-endpoint",
