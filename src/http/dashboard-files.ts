@@ -8,6 +8,8 @@ const FILES = [
   ["/dashboard.js", "dashboard.js", "text/javascript"],
 ] as const;
 
+export const DASHBOARD_PATHS: readonly string[] = FILES.map(([path]) => path);
+
 /** Keys and owners are untrusted, so the page may load and run only its own resources. */
 const HEADERS = {
   "content-security-policy":

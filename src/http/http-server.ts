@@ -14,7 +14,7 @@ import { readiness, READINESS_QUERY, voting, type Phase } from "./health.ts";
 import * as answers from "./answers.ts";
 import { crossSiteProblem, hostProblem } from "./browser-guard.ts";
 import { answering, STARTING, type ServingNode } from "./command-client.ts";
-import { dashboard } from "./dashboard-files.ts";
+import { dashboard, DASHBOARD_PATHS } from "./dashboard-files.ts";
 import { historyRoutes } from "./history-routes.ts";
 import { HttpConnections } from "./http-connections.ts";
 import { parseBodies, unsupportedMediaType } from "./json-body.ts";
@@ -23,7 +23,14 @@ import { lockRoutes } from "./lock-routes.ts";
 import { patternMetrics } from "./pattern-metrics.ts";
 import { Metrics } from "./metrics.ts";
 import { nodeRoutes } from "./node-routes.ts";
-import { accessFor, foreignUserProblem, historyFor, logIn, permissionProblem } from "./login.ts";
+import {
+  accessFor,
+  challengeFor,
+  foreignUserProblem,
+  historyFor,
+  logIn,
+  permissionProblem,
+} from "./login.ts";
 import { serveOpenApi } from "./openapi.ts";
 import { ProblemError, sendProblem, type Problem } from "./problem.ts";
 import { traceRequests } from "./request-traces.ts";
@@ -61,11 +68,12 @@ const NEEDS_INFO: ReadonlySet<string> = new Set(["/metrics", "/v1/activity"]);
 
 /** The routes that tenants may use. The others show data of the whole cluster. */
 const FOR_TENANTS =
-  /^\/(v1\/(locks|lock-stats|tickets|history|me|trends\/:tenant)(\/|$)|(openapi\.json|dashboard\.(css|js))?$)/;
+  /^\/(v1\/(locks|lock-stats|tickets|history|me|trends\/:tenant)(\/|$)|(openapi\.json)?$)/;
 
 const OPEN = { security: [] };
 
-const HEALTH: ReadonlySet<string> = new Set(["/livez", "/readyz"]);
+/** These routes need no login. The dashboard's files contain no data, and include its login form. */
+const PUBLIC: ReadonlySet<string> = new Set(["/livez", "/readyz", ...DASHBOARD_PATHS]);
 
 export interface HttpOptions {
   /** Host names that requests without a password may use, in addition to localhost and IP addresses. */
@@ -170,9 +178,9 @@ export class HttpServer {
     convertFields(routes);
     routes.addHook("onRequest", async (request, reply) => {
       this.#connections.used(request.socket);
-      const refusal = HEALTH.has(request.routeOptions.url ?? "") ? null : this.#refusal(request);
+      const refusal = PUBLIC.has(request.routeOptions.url ?? "") ? null : this.#refusal(request);
       if (refusal === null) return;
-      if (refusal.status === 401) void reply.header("www-authenticate", 'Basic realm="paxlock"');
+      if (refusal.status === 401) void reply.header("www-authenticate", challengeFor(request));
       await sendProblem(reply, refusal);
     });
     traceRequests(routes, () => this.#serving?.traces ?? null);

@@ -25,11 +25,12 @@ export function userOf(request: FastifyRequest): string {
 
 /**
  * Returns the user of a request, or null if authentication fails. A request without credentials belongs to the default
- * user, if that user needs no password.
+ * user, if that user needs no password. The dashboard sends `None` before a login, so that the browser does not add a
+ * password that it has cached.
  */
 export function logIn(request: FastifyRequest, server: ServerPort): User | null {
   const { authorization } = request.headers;
-  if (authorization === undefined) {
+  if (authorization === undefined || authorization === "None") {
     const user = defaultUser(server);
     return user.isOn && !user.needsPassword(server) ? user : null;
   }
@@ -42,6 +43,11 @@ export function logIn(request: FastifyRequest, server: ServerPort): User | null 
   }
   logDenial(request, { reason: "auth", object: "AUTH", user: candidates[0][0] }, server);
   return null;
+}
+
+/** A browser would answer a Basic challenge to a page's request with its own dialog, which has no logout. */
+export function challengeFor({ headers }: FastifyRequest): string {
+  return `${headers["x-requested-with"] === undefined ? "Basic" : "Bearer"} realm="paxlock"`;
 }
 
 /** For a failed login. Returns the problem if a split has given the user to another cluster, or null. */

@@ -1,4 +1,5 @@
-/** Sends requests to the node that served the page. The browser adds the user's credentials. */
+/** Sends requests to the node that served the page. */
+import { currentLogin } from "./credentials.ts";
 import type { ListedLock, LockDetails, LockName } from "./model/responses.ts";
 import { pathSegment } from "./model/search.ts";
 
@@ -25,29 +26,59 @@ export function queryString(query: Query): string {
   return new URLSearchParams(given.map(([name, value]) => [name, String(value)])).toString();
 }
 
-async function request<T>(path: string, init: RequestInit): Promise<T> {
+interface Init {
+  readonly signal?: AbortSignal;
+  /** Sent as JSON, with POST. */
+  readonly body?: object;
+  /** The Authorization header, if it is not the tab's login. */
+  readonly login?: string;
+}
+
+/** Returns the body of a successful response. */
+async function requestText(path: string, { signal, body, login }: Init): Promise<string> {
   // The page's own URL may contain a password, which fetch rejects.
   const url = new URL(path, location.origin + location.pathname);
-  const signal = AbortSignal.any([
-    AbortSignal.timeout(TIMEOUT_MS),
-    ...(init.signal ? [init.signal] : []),
-  ]);
+  const init: RequestInit = {
+    ...(body === undefined ? {} : { method: "POST", body: JSON.stringify(body) }),
+    // These two headers keep the browser's own login, which has no logout, out of all requests.
+    headers: {
+      authorization: login ?? currentLogin() ?? "None",
+      "x-requested-with": "dashboard",
+      ...(body === undefined ? {} : { "content-type": "application/json" }),
+    },
+    signal: AbortSignal.any([AbortSignal.timeout(TIMEOUT_MS), ...(signal ? [signal] : [])]),
+    cache: "no-store",
+  };
   let response: Response;
   let text: string;
   try {
-    response = await fetch(url, { ...init, signal, cache: "no-store" });
+    response = await fetch(url, init);
     text = await response.text();
   } catch {
     throw new ApiError(0, "", "the node is not responding");
   }
+  if (response.ok) return text;
   const isJson = response.headers.get("content-type")?.includes("json") === true;
-  const body: unknown = isJson ? JSON.parse(text) : {};
-  if (response.ok && isJson) return body as T;
-  const { title = "", detail = `HTTP ${response.status} ${response.statusText}` } = body as Record<
-    string,
-    string
-  >;
+  const { title = "", detail = `HTTP ${response.status} ${response.statusText}` } = (
+    isJson ? JSON.parse(text) : {}
+  ) as Record<string, string>;
   throw new ApiError(response.status, title, detail);
+}
+
+async function request<T>(path: string, init: Init): Promise<T> {
+  return JSON.parse(await requestText(path, init)) as T;
+}
+
+/** Rejects unless the node accepts this Authorization header. */
+export async function checkLogin(login: string): Promise<void> {
+  await request("v1/me", { login });
+}
+
+/** Saves a response as a file. A plain link would not carry the login. */
+export async function download(path: string, name: string): Promise<void> {
+  const href = URL.createObjectURL(new Blob([await requestText(path, {})]));
+  Object.assign(document.createElement("a"), { href, download: name }).click();
+  URL.revokeObjectURL(href);
 }
 
 export async function get<T>(path: string, query: Query, signal: AbortSignal): Promise<T> {
@@ -79,21 +110,7 @@ export async function intervene(
   name: LockName,
   { token, reason }: { readonly token: string; readonly reason: string },
 ): Promise<void> {
-  const send = async (body: object): Promise<unknown> =>
-    request(lockPath(name, `/${verb}`), {
-      method: "POST",
-      headers: { "content-type": "application/json" },
-      body: JSON.stringify(reason === "" ? body : { ...body, reason }),
-    });
-  try {
-    await send({ token });
-  } catch (thrown) {
-    if (!(thrown instanceof ApiError) || !thrown.message.startsWith("syntax error")) throw thrown;
-    // During an upgrade, the cluster may not support the token precondition yet, so check the token here.
-    const holders = (await getLock(name, AbortSignal.timeout(TIMEOUT_MS)))?.holders ?? [];
-    if (!holders.some((holder) => holder.token === token)) {
-      throw new ApiError(409, "NOTHELD", "the lock has been released or has changed hands");
-    }
-    await send({});
-  }
+  await request(lockPath(name, `/${verb}`), {
+    body: reason === "" ? { token } : { token, reason },
+  });
 }

@@ -3,15 +3,18 @@
  * rendered as text.
  */
 import { render, type VNode } from "preact";
-import { useEffect, useRef } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import { useDashboard, type Context } from "./context.ts";
+import { currentLogin, logOut } from "./credentials.ts";
 import { brief, plural, ZONE } from "./model/format.ts";
 import { Card } from "./parts/card.tsx";
+import { isDenied } from "./poll.ts";
 import { href, useRoute } from "./route.ts";
 import { AgentsPage } from "./views/agents.tsx";
 import { ClusterPage } from "./views/cluster.tsx";
 import { LockPage } from "./views/lock.tsx";
 import { LocksPage } from "./views/locks.tsx";
+import { LoginPage } from "./views/login.tsx";
 import { OverviewPage } from "./views/overview.tsx";
 import { PatternsPage } from "./views/patterns.tsx";
 import { TenantsPage } from "./views/tenants.tsx";
@@ -25,7 +28,20 @@ const VIEWS = [
   { name: "tenants", title: "Tenants", Page: TenantsPage },
 ] as const;
 
+/** Each login gets a new dashboard, so that none of the previous user's data remains. */
 function App(): VNode {
+  const [logins, setLogins] = useState(0);
+  return (
+    <Dashboard
+      key={logins}
+      onLogin={() => {
+        setLogins(logins + 1);
+      }}
+    />
+  );
+}
+
+function Dashboard({ onLogin }: { readonly onLogin: () => void }): VNode {
   const route = useRoute();
   const context = useDashboard(route);
   const { me, cluster, tenant, isConfined } = context;
@@ -44,6 +60,18 @@ function App(): VNode {
     scrollTo(0, 0);
   }, [title]);
 
+  const [wantsLogin, setWantsLogin] = useState(false);
+  const isAnonymous = currentLogin() === null;
+  if (me.error?.status === 401) return <LoginPage onDone={onLogin} />;
+  if (wantsLogin)
+    return (
+      <LoginPage
+        onDone={onLogin}
+        onCancel={() => {
+          setWantsLogin(false);
+        }}
+      />
+    );
   return (
     <>
       <header class="top">
@@ -65,8 +93,25 @@ function App(): VNode {
           <TenantChoice context={context} view={view.name} />
         )}
         <Health context={context} />
+        {isAnonymous ? (
+          <button
+            onClick={() => {
+              setWantsLogin(true);
+            }}
+          >
+            Log in
+          </button>
+        ) : (
+          <button onClick={logOut}>Log out</button>
+        )}
       </header>
       <main ref={main} tabIndex={-1}>
+        {isAnonymous && !isConfined && (context.tenants.data ?? []).length > 0 && (
+          <p class="note">
+            You are not logged in, and see all tenants because the user <b>default</b> has no
+            password.
+          </p>
+        )}
         {me.data === undefined ? (
           <Card title="Connecting" source={me} />
         ) : (
@@ -132,8 +177,7 @@ function healthOf({
 }: Context): readonly [tone: string, text: string] {
   const wrong = problems.filter(({ severity }) => severity !== "notice");
   const [worst] = wrong;
-  if (me.isStale)
-    return ["critical", me.error?.status === 401 ? "Logged out" : "Node not responding"];
+  if (me.isStale) return ["critical", isDenied(me) ? "Not permitted" : "Node not responding"];
   if (worst !== undefined) return [worst.severity, plural(wrong.length, "problem")];
   if (checks.some(({ isStale }) => isStale)) return ["warning", "Stale"];
   if (checks.some(({ data }) => data === undefined)) return ["", "Connecting…"];

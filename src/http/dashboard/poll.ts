@@ -73,7 +73,7 @@ export function usePoll<T>(
       clearTimeout(overdue);
       if (outcome instanceof ApiError) {
         update({ error: outcome, isStale: true });
-        // Repeating a denied request would fill ACL LOG, or ask for the password again and again.
+        // Repeating a denied request would fill ACL LOG.
         if (![400, 401, 403].includes(outcome.status)) {
           next = window.setTimeout(
             () => void run(),

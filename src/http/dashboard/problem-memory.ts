@@ -2,6 +2,7 @@
 import { useMemo } from "preact/hooks";
 import type { Problem } from "./model/problems.ts";
 import { withRecent, type SeenProblem } from "./model/recurring.ts";
+import { ifPermitted } from "./storage.ts";
 
 export function useRecentProblems(
   user: string | undefined,
@@ -18,13 +19,4 @@ export function useRecentProblems(
   memory.seen = withRecent(memory.seen, current, Date.now());
   ifPermitted(() => sessionStorage.setItem(key, JSON.stringify(memory.seen)));
   return memory.seen;
-}
-
-/** Returns null if the browser blocks storage, as it does with cookies disabled. A reload then forgets recent problems. */
-function ifPermitted<T>(useStorage: () => T): T | null {
-  try {
-    return useStorage();
-  } catch {
-    return null;
-  }
 }

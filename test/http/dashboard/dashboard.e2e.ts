@@ -1,6 +1,7 @@
 /** The dashboard in a browser. All tests share one cluster, and the last ones break it. */
 // runner: release
 // runner: timed (a starved leader would be reported as a problem)
+import { readFile } from "node:fs/promises";
 import type { Locator, Page } from "playwright-core";
 import * as assert from "uvu/assert";
 import type { ClusterPoint } from "../../../src/http/trend-points.ts";
@@ -201,6 +202,9 @@ suite(
             .locator(".time", { hasText: /^\d{4}-/ })
             .first()
             .waitFor();
+          const saving = page.waitForEvent("download");
+          await button(page, "Download CSV").click();
+          assert.match(await readFile(await (await saving).path(), "utf8"), ",granted,");
           for (const [screen, size] of Object.entries(SCREENS)) {
             await page.setViewportSize(size);
             await assertFits(page, `yesterday's events on a ${screen}`);
@@ -621,13 +625,12 @@ suite(
     );
 
     test(
-      "a node without history says so and has no timeline, and a password in the URL logs in",
+      "a node without history says so and has no timeline",
       onStage(async (stage) => {
         const port = await freePort();
         await withPaxlock({ args: ["--http-port", String(port)] }, async (paxlock) => {
           const redis = await paxlock.client();
           await redis.call("SET", "job", "worker-1");
-          await redis.call("ACL", "SETUSER", "default", ">x");
           await stage.page(
             "#/lock?key=job",
             async (page) => {
@@ -637,7 +640,7 @@ suite(
               assert.is(await card(page, "Timeline").count(), 0);
               assert.is(await page.getByRole("combobox", { name: "Tenant" }).count(), 0);
             },
-            { url: `http://default:x@127.0.0.1:${port}`, hasFailures: true },
+            { url: `http://127.0.0.1:${port}`, hasFailures: true },
           );
         });
       }),

@@ -21,7 +21,7 @@ export const SCREENS = {
 } as const;
 
 export interface PageOptions extends BrowserContextOptions {
-  /** The node to ask, if not the cluster's first. It may include a login. */
+  /** The node to ask, if not the cluster's first. */
   readonly url?: string;
   /** `user:password` */
   readonly login?: string;
@@ -74,8 +74,7 @@ export class Stage {
     options: PageOptions = {},
   ): Promise<void> {
     const { url = this.origin, login, hasFailures = false, ...rest } = options;
-    const extraHTTPHeaders = login === undefined ? {} : { authorization: `Basic ${btoa(login)}` };
-    const settings = { viewport: SCREENS.desktop, locale: "en-US", extraHTTPHeaders, ...rest };
+    const settings = { viewport: SCREENS.desktop, locale: "en-US", ...rest };
     const page = await this.#browser.newPage(settings);
     const failures: string[] = [];
     page.on("pageerror", (error) => failures.push(String(error)));
@@ -94,6 +93,11 @@ export class Stage {
     });
     try {
       await page.goto(`${url}/${fragment}`);
+      if (login !== undefined) {
+        await page.getByRole("button", { name: "Log in" }).click();
+        await logIn(page, login);
+        await page.getByRole("button", { name: "Log out" }).waitFor();
+      }
       await body(page);
       assert.equal(failures, []);
     } finally {
@@ -105,6 +109,14 @@ export class Stage {
     for (const client of this.#clients) client.close();
     await this.#browser.close();
   }
+}
+
+/** Submits the login form with `user:password`. */
+export async function logIn(page: Page, login: string): Promise<void> {
+  const [user = "", password = ""] = login.split(/:(.*)/);
+  await page.getByLabel("User").fill(user);
+  await page.getByLabel("Password").fill(password);
+  await page.keyboard.press("Enter");
 }
 
 export async function launchBrowser(): Promise<Browser> {
@@ -119,6 +131,7 @@ export async function withStage(body: (stage: Stage) => Promise<void>): Promise<
     const args = [
       ...["--groups", "3", "--cluster-id", "production"],
       ...["--history", postgres.url(), "--history-buffer", "1mb", "--history-keys", "[^_]*"],
+      ...["--history-owners", "text"],
       ...["--peer-tls-cert", cert, "--peer-tls-key", key, "--peer-tls-ca", ca],
     ];
     await withPaxlockCluster({ doors: ["http"], args }, async (cluster) => {

@@ -11,6 +11,7 @@ import { clock, count, day, instant, ZONE } from "../model/format.ts";
 import type { LockName } from "../model/responses.ts";
 import { timelineOf, type Period, type Timeline } from "../model/timeline.ts";
 import { Card } from "../parts/card.tsx";
+import { Download } from "../parts/download.tsx";
 import { EventTable } from "../parts/events.tsx";
 import { Segments } from "../parts/segments.tsx";
 import { TimelineChart } from "../parts/timeline.tsx";
@@ -107,9 +108,9 @@ export function LockHistory({
           title="Events"
           source={history}
           aside={
-            <a href={csvUrl(name, timeline)} download="history.csv">
+            <Download path={csvUrl(name, timeline)} name="history.csv">
               Download CSV
-            </a>
+            </Download>
           }
         >
           {({ answer: { events } }) => (
