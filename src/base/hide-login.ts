@@ -7,9 +7,10 @@
 
 const SERVICE_URL = /\b(?:rediss?|valkeys?|postgres(?:ql)?|mongodb)(?:\+[a-z]+)?(?::\/+|\/\/)/i;
 
-/** For text that may be a key or a path: hides database URLs, other URLs with a login, and `password=` parameters. */
+/** For text that may be a key or a path: hides database URLs, other URLs with a login, and the values of `password` and `requirepass`. */
 export function withoutUrls(text: string): string {
-  const found = SERVICE_URL.exec(text) ?? /:\/\/(?=.*@)|\bpassword=/is.exec(text);
+  const found =
+    SERVICE_URL.exec(text) ?? /:\/\/(?=.*@)|\bpassword=|requirepass(?!-file\b|$)/is.exec(text);
   if (found === null) return text;
   return `${text.slice(0, found.index).replace(/.*[@:].*/s, "…")}${found[0]}…`;
 }

@@ -6,12 +6,12 @@
  */
 import { readFileSync } from "node:fs";
 import { parseArgs, type ParseArgsConfig } from "node:util";
-import { closest } from "../config/closest.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { loadConfiguration } from "../config/load.ts";
 import { findOption, OPTIONS } from "../config/options.ts";
 import { strayArgument } from "../config/stray-argument.ts";
 import { ambiguityOf, parseDuration, showDuration } from "../config/quantities.ts";
+import { unknownName } from "../config/unknown-name.ts";
 import { quote } from "../config/values.ts";
 import { UsageError } from "./output/complain.ts";
 import type { OwnCommand, OwnOption } from "./own-commands.ts";
@@ -159,9 +159,7 @@ export function ownDuration(
 function unknownOption(name: string, command: OwnCommand): string {
   const names = command.options.map((each) => `--${each.name}`);
   if (!command.rejectsServeOptions) names.push(...OPTIONS.map((each) => `--${each.name}`));
-  const guess = closest(`--${name}`, names);
-  const shown = quote(`--${name}`).slice(1, -1);
-  return `unknown option ${shown}${guess === null ? "" : ` (did you mean ${guess}?)`}; ${seeHelp(command)}`;
+  return `unknown option ${unknownName(`--${name}`, names)}; ${seeHelp(command)}`;
 }
 
 function seeHelp({ name }: OwnCommand): string {

@@ -22,38 +22,19 @@ export type ParsedFile =
   | { readonly ok: true; readonly lines: readonly FileLine[] }
   | { readonly ok: false; readonly number: number; readonly problem: string };
 
-const BYTE_ORDER_MARK = "\xEF\xBB\xBF";
+/** Follows the name of a file for which {@link utf8Bytes} has returned null. */
+export const NOT_UTF8 =
+  "is not UTF-8 text; save it as UTF-8, and not as UTF-16, which Windows also calls Unicode";
 
-/**
- * Converts a file to UTF-8 without a byte-order mark, with one character per byte. Windows editors may save UTF-16, in
- * which every second byte of Latin text is zero.
- */
-export function utf8Bytes(file: Uint8Array): string {
-  const bytes = Buffer.from(file);
-  const encoding = utf16Of(bytes);
-  if (encoding !== null) {
-    const text = new TextDecoder(encoding).decode(bytes);
-    return Buffer.from(text, "utf8").toString("latin1");
+/** Returns the file without a byte-order mark, with one character per byte, or null if it is not UTF-8 text. */
+export function utf8Bytes(file: Uint8Array): string | null {
+  try {
+    const text = new TextDecoder("utf-8", { fatal: true }).decode(file);
+    // ASCII text in UTF-16 is valid UTF-8, with zero bytes.
+    return text.includes("\0") ? null : Buffer.from(text).toString("latin1");
+  } catch {
+    return null;
   }
-  const content = bytes.toString("latin1");
-  return content.startsWith(BYTE_ORDER_MARK) ? content.slice(BYTE_ORDER_MARK.length) : content;
-}
-
-function utf16Of(bytes: Buffer): "utf-16le" | "utf-16be" | null {
-  const [first, second] = bytes;
-  // Trust the byte-order mark even if text in another encoding was appended. The error then names the appended line.
-  if (first === 0xff && second === 0xfe) return "utf-16le";
-  if (first === 0xfe && second === 0xff) return "utf-16be";
-  if (bytes.length < 2 || bytes.length % 2 !== 0) return null;
-  let even = 0;
-  let odd = 0;
-  for (const [index, byte] of bytes.entries()) {
-    if (byte !== 0) continue;
-    if (index % 2 === 0) even += 1;
-    else odd += 1;
-  }
-  if (odd > bytes.length / 4 && even === 0) return "utf-16le";
-  return even > bytes.length / 4 && odd === 0 ? "utf-16be" : null;
 }
 
 /** Parses the file's text, which has one character per byte (see {@link utf8Bytes}). Accepts all line endings. */

@@ -12,17 +12,17 @@ import { assert } from "../base/assert.ts";
 import { withoutUrls } from "../base/hide-login.ts";
 import type { PeerAddress } from "../base/ports.ts";
 import { REPLICA_COUNTS } from "../base/replica-counts.ts";
-import { closest } from "./closest.ts";
-import { parseConfigFile, utf8Bytes } from "./config-file.ts";
+import { NOT_UTF8, parseConfigFile, utf8Bytes } from "./config-file.ts";
 import type { Configuration } from "./configuration.ts";
 import { buildConfiguration } from "./configuration.ts";
 import { DIRECTIVE_NAMES, NO_CLIENT_DEFAULTS, takeDirectives } from "./file-directives.ts";
 import { patternWarnings } from "./key-patterns.ts";
 import type { Option, OptionName } from "./options.ts";
 import { environmentName, EXEC_VARIABLES, findOption, OPTIONS } from "./options.ts";
-import { judgeRedisLine } from "./redis-conf.ts";
+import { judgeRedisLine, REDIS_DIRECTIVES } from "./redis-conf.ts";
 import { retentionDoubt } from "./retention.ts";
 import { strayArgument } from "./stray-argument.ts";
+import { unknownLine, unknownName } from "./unknown-name.ts";
 import type { OptionValue } from "./values.ts";
 import { showDuration, showSize } from "./quantities.ts";
 import { fromBytes, parseValue, quote, toBytes } from "./values.ts";
@@ -167,7 +167,9 @@ class Loader {
   #fromFile(path: string): Settings | Problem {
     const bytes = this.#read(path, "configuration file");
     if (bytes instanceof Problem) return bytes;
-    const file = parseConfigFile(bytes);
+    const content = utf8Bytes(bytes);
+    if (content === null) return new Problem(`the configuration file ${path} ${NOT_UTF8}`);
+    const file = parseConfigFile(content);
     const parsed = file.ok ? takeDirectives(file.lines) : file;
     if (!parsed.ok) return new Problem(`line ${parsed.number} of ${path} ${parsed.problem}`);
     this.#client = parsed.client;
@@ -180,7 +182,8 @@ class Loader {
       const option = findOption(line.name);
       if (option === undefined || option.notInFile === true) {
         const judged = judgeRedisLine(line, password);
-        if (judged === "unknown") return unknown(`option in ${where}:`, line.name, fileNames());
+        if (judged === "unknown")
+          return new Problem(`${unknownLine(where, line, fileNames())}; ${HELP}`);
         const list = judged === "needed" ? needed : this.#ignoredLines;
         list.push(`${line.name} (line ${line.number})`);
         continue;
@@ -235,7 +238,11 @@ class Loader {
     }
     const bytes = this.#read(file.value, "password file");
     if (bytes instanceof Problem) return bytes;
-    const content = bytes.replace(/(\r\n|\n|\r)$/, "");
+    // A password may have any bytes, so only a byte-order mark shows that the file is text.
+    const raw = Buffer.from(bytes).toString("latin1");
+    if (/^(\xff\xfe|\xfe\xff)/.test(raw))
+      return new Problem(`the password file ${file.value} ${NOT_UTF8}`);
+    const content = raw.replace(/^\xef\xbb\xbf|(\r\n|\n|\r)$/g, "");
     if (content === "") return new Problem(`the password file ${file.value} is empty`);
     const row = findOption("requirepass");
     assert(row?.kind === "secret", "requirepass is a secret");
@@ -244,10 +251,9 @@ class Loader {
       : new Problem(`the password in ${file.value} is longer than ${row.bytesMax} bytes`);
   }
 
-  #read(path: string, what: string): string | Problem {
+  #read(path: string, what: string): Uint8Array | Problem {
     try {
-      const bytes = this.#input.readFile(resolve(this.#input.workingDirectory, path));
-      return utf8Bytes(bytes);
+      return this.#input.readFile(resolve(this.#input.workingDirectory, path));
     } catch (thrown) {
       return new Problem(`the ${what} ${withoutUrls(path)} ${readFailure(thrown)}`);
     }
@@ -521,10 +527,7 @@ function isList(option: Option): boolean {
 }
 
 function unknown(what: string, name: string, names: Iterable<string>): Problem {
-  const guess = closest(name, names);
-  return new Problem(
-    `unknown ${what} ${quote(name).slice(1, -1)}${guess === null ? "" : ` (did you mean ${guess}?)`}; ${HELP}`,
-  );
+  return new Problem(`unknown ${what} ${unknownName(name, names)}; ${HELP}`);
 }
 
 function flagNames(): string[] {
@@ -533,7 +536,7 @@ function flagNames(): string[] {
 
 function fileNames(): string[] {
   const options = OPTIONS.filter((option: Option) => option.notInFile !== true);
-  return [...options.map(({ name }) => name), ...DIRECTIVE_NAMES];
+  return [...options.map(({ name }) => name), ...DIRECTIVE_NAMES, ...REDIS_DIRECTIVES];
 }
 
 /**

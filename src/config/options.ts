@@ -40,7 +40,7 @@ export const OPTIONS = [
     ...FILE,
     notInFile: true,
     meaning:
-      "Configuration file in redis.conf format: one name and value per line. Quote values that contain spaces. Lines starting with # are comments. With the line paths-relative-to config-file, file and directory options are relative to this file. For commands other than serve, it may also set address and user.",
+      "Configuration file in UTF-8 and redis.conf format: one name and value per line. Quote values that contain spaces. Lines starting with # are comments. With the line paths-relative-to config-file, file and directory options are relative to this file. For commands other than serve, it may also set address and user.",
     zero: "empty: no file",
     danger: "If the file contains a password, make it readable only by the node.",
   },

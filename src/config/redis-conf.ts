@@ -7,6 +7,7 @@
  */
 import { createHash } from "node:crypto";
 import type { FileLine } from "./config-file.ts";
+import { IGNORED_DIRECTIVES } from "./redis-directives.ts";
 
 /** The directives that are unsafe to ignore, each with the value that disables it, or null if there is none. */
 const NEEDED: ReadonlyMap<string, string | null> = new Map([
@@ -23,25 +24,7 @@ const NEEDED: ReadonlyMap<string, string | null> = new Map([
   ["user", null],
 ]);
 
-/** The name prefixes of the directives that are safe to ignore. `ALONE` lists the remaining names. */
-const FAMILIES =
-  /^(acl(-|log)|active-?(defrag|rehash|expire)|ao[f_]|append|auto-aof-|bgsave|bio[-_]|cluster-|commandlog-|enable-|hash-|io-threads|latency-|lazyfree-|lfu-|list-|max-new-|maxmemory|min-(replicas|slaves)-|oom-score-|proc-title-|propagation-|rdb|rdma-|repl(ica)?-|server[-_]cpulist|set-|shutdown-|slave-|slot-migration-|stream-|syslog-|tracking-|unixsocket(group|perm)|zset-)/;
-const ALONE: ReadonlySet<string> = new Set(
-  (
-    "always-show-logo bind-source-addr busy-reply-threshold client-output-buffer-limit crash-log-enabled " +
-    "crash-memcheck-enabled daemonize databases dbfilename disable-thp dynamic-hz " +
-    "hide-user-data-from-log hll-sparse-max-bytes hz " +
-    "ignore-warnings jemalloc-bg-thread locale-collate logfile loglevel lua-time-limit masterauth masteruser " +
-    "no-appendfsync-on-rewrite pidfile sanitize-dump-payload save socket-mark-id " +
-    "stop-writes-on-bgsave-error supervised tcp-backlog " +
-    // Only Valkey has these.
-    "availability-zone dual-channel-replication-enabled events-per-io-thread extended-redis-compatibility " +
-    "import-mode log-timestamp-format mptcp prefetch-batch-max-size primaryauth primaryuser " +
-    // Ignoring these weakens nothing: fewer authorities are trusted, and peers use peer-tls-cert.
-    "tls-auto-reload-interval tls-ca-cert-dir tls-client-cert-file tls-client-key-file " +
-    "tls-client-key-file-pass tls-session-cache-size"
-  ).split(" "),
-);
+export const REDIS_DIRECTIVES: readonly string[] = [...NEEDED.keys(), ...IGNORED_DIRECTIVES];
 
 /**
  * True for the `user` line that CONFIG REWRITE, and therefore Sentinel, adds to every file. It only describes the
@@ -51,7 +34,8 @@ function isUsualUser(values: readonly string[], password: string): boolean {
   const hash = createHash("sha256").update(password, "latin1").digest("hex");
   const entry = password === "" ? "nopass" : `#${hash}`;
   const rules = values.filter((rule) => rule !== "sanitize-payload").join(" ");
-  return rules === `default on ${entry} ~* &* +@all`;
+  // Redis 6.0 has no rules for channels.
+  return ["~* &*", "~*"].some((scope) => rules === `default on ${entry} ${scope} +@all`);
 }
 
 /**
@@ -66,5 +50,5 @@ export function judgeRedisLine(
   const nothing = NEEDED.get(name);
   if (nothing !== undefined)
     return values.join(" ").toLowerCase() === nothing ? "ignored" : "needed";
-  return FAMILIES.test(name) || ALONE.has(name) ? "ignored" : "unknown";
+  return IGNORED_DIRECTIVES.has(name) ? "ignored" : "unknown";
 }

@@ -270,23 +270,21 @@ suite("cli/init", (test) => {
     });
   });
 
-  test("files may have a byte-order mark, CRLF, UTF-16 and no final line break", async () => {
-    for (const encoding of ["utf8", "utf16le"] as const) {
-      await withGenerated(async (files) => {
-        const { password } = files.node(1);
-        for (const name of files.paths().filter((each) => each.includes("/"))) {
-          const text = `\uFEFF${files.read(name).trimEnd().replaceAll("\n", "\r\n")}`;
-          writeFileSync(join(files.root, name), text, encoding);
-        }
+  test("files may have a byte-order mark, CRLF and no final line break", async () => {
+    await withGenerated(async (files) => {
+      const { password } = files.node(1);
+      for (const name of files.paths().filter((each) => each.includes("/"))) {
+        const text = `\uFEFF${files.read(name).trimEnd().replaceAll("\n", "\r\n")}`;
+        writeFileSync(join(files.root, name), text);
+      }
 
-        assert.match(await files.init("--replace 1"), "member replace 1 4");
-        await files.init("--ca add");
+      assert.match(await files.init("--replace 1"), "member replace 1 4");
+      await files.init("--ca add");
 
-        assert.is(files.node(4).password, password);
-        assert.not.match(files.read("node-4/node.conf"), /[\r\uFEFF]/);
-        assert.is(files.read("app-a/ca.pem").match(/^-----BEGIN/gm)?.length, 2);
-      });
-    }
+      assert.is(files.node(4).password, password);
+      assert.not.match(files.read("node-4/node.conf"), /[\r\uFEFF]/);
+      assert.is(files.read("app-a/ca.pem").match(/^-----BEGIN/gm)?.length, 2);
+    });
   });
 
   test("the backup script keeps the newest files up to a count and a size, and deletes nothing after a failure", async () => {

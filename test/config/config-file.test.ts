@@ -4,15 +4,6 @@ import { parseConfigFile, splitWords, utf8Bytes } from "../../src/config/config-
 import { suite } from "../support/suite.ts";
 
 suite("config/config-file", (test) => {
-  test("the first line of a UTF-16 file is still parsed if ASCII text was appended", () => {
-    const begun = Buffer.from("\uFEFFport 7000\n", "utf16le");
-    for (const more of ["dir /data\n", "bind *\n"]) {
-      const parsed = parseConfigFile(utf8Bytes(Buffer.concat([begun, Buffer.from(more)])));
-      const lines = "lines" in parsed ? parsed.lines : [];
-      assert.equal(lines[0], { number: 1, name: "port", values: ["7000"] });
-    }
-  });
-
   test("empty lines and comment lines are skipped, and lines keep their number", () => {
     const parsed = parseConfigFile("# a\r\n\r\n  PORT\t7000 \r\n  # b\nbind a  b");
 
@@ -27,18 +18,8 @@ suite("config/config-file", (test) => {
 
   test("a file is read as Windows and old editors save it", () => {
     const text = "# größer\r\nrequirepass pässword\r\nport 7000\r\n";
-    const utf16 = Buffer.from(text, "utf16le");
     const expected = Buffer.from(text).toString("latin1");
-    for (const [name, bytes] of Object.entries({
-      "UTF-8": Buffer.from(text),
-      "UTF-8 with a mark": Buffer.from(`\uFEFF${text}`),
-      "UTF-16": utf16,
-      "UTF-16 with a mark": Buffer.from(`\uFEFF${text}`, "utf16le"),
-      "UTF-16, high byte first": Buffer.from(utf16).swap16(),
-      "the same with a mark": Buffer.from(`\uFEFF${text}`, "utf16le").swap16(),
-    })) {
-      assert.is(utf8Bytes(bytes), expected, name);
-    }
+    for (const mark of ["", "\uFEFF"]) assert.is(utf8Bytes(Buffer.from(mark + text)), expected);
     assert.equal(parseConfigFile("# a\rrequirepass x\rport 1"), {
       ok: true,
       lines: [
@@ -46,6 +27,15 @@ suite("config/config-file", (test) => {
         { number: 3, name: "port", values: ["1"] },
       ],
     });
+  });
+
+  test("other encodings are rejected", () => {
+    for (const mark of ["", "\uFEFF"]) {
+      const utf16 = Buffer.from(`${mark}port 7000\r\n`, "utf16le");
+      assert.is(utf8Bytes(utf16), null);
+      assert.is(utf8Bytes(utf16.swap16()), null);
+    }
+    assert.is(utf8Bytes(Buffer.from("requirepass pä", "latin1")), null);
   });
 
   test("quotes hold spaces, escapes and bytes as in redis.conf", () => {

@@ -324,7 +324,7 @@ suite("config/load", (test) => {
         withFile("\nprot 7000"),
         'unknown option in line 2 of c: prot (did you mean port?); see "paxlock help serve"',
       ],
-      [withFile("config other"), 'unknown option in line 1 of c: config; see "paxlock help serve"'],
+      [withFile("config other"), 'unknown option in line 1 of c; see "paxlock help serve"'],
       [withFile("port"), 'line 1 of c gives port no value; write "" for an empty value'],
       [
         withFile("port 1 # one"),

@@ -1,6 +1,6 @@
 /** `paxlock call`: sends any command, once, and prints its reply. */
 import { buffer } from "node:stream/consumers";
-import { splitWords, utf8Bytes } from "../../config/config-file.ts";
+import { NOT_UTF8, splitWords, utf8Bytes } from "../../config/config-file.ts";
 import { fromBytes, toBytes } from "../../config/values.ts";
 import { isErrorReply, type ClientReply } from "../../resp/reply-parser.ts";
 import { failureOf, withNode } from "../connection/cluster-client.ts";
@@ -42,6 +42,8 @@ export async function call(argv: readonly string[]): Promise<void> {
 
 async function readCommands(): Promise<string[][]> {
   const text = process.stdin.isTTY ? "" : utf8Bytes(await buffer(process.stdin));
+  if (text === null)
+    throw new UsageError(`the input ${NOT_UTF8}. In double quotes, \\xHH stands for any byte`);
   return parseCommands(text);
 }
 

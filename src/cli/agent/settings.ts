@@ -108,6 +108,10 @@ function isFile(path: string): boolean {
 function accessOf(options: SplitOptions, configuration: Configuration): Access {
   const list = options.own.get("address") ?? configuration.client.address;
   if (list === "") throw new UsageError("name the nodes with --address host:port,host:port,...");
+  if (configuration.given.has("cluster-id"))
+    throw new UsageError(
+      "cluster-id is for nodes; to pin an agent's cluster, use cluster-identity",
+    );
   if (configuration.tlsPort > 0) {
     throw new UsageError(
       "the agent's own port has no TLS; remove tls-port, and give the nodes as rediss:// addresses",
