@@ -37,6 +37,6 @@ export class Admission {
     // The group's first node list may predate a node's addition, and would then discard that node's stored replies.
     // This node may not know yet that placement is on. A former member is let through, because the state machine runs
     // none of its writes.
-    return this.#hooks.placedLevel() === 0 && machine.inspect.isRetired(node);
+    return !this.#hooks.hasPlacement() && machine.inspect.isRetired(node);
   }
 }
