@@ -11,7 +11,6 @@ import { errorReply } from "../base/reply.ts";
 import { tenantOf } from "../machine/namespace.ts";
 import type { RequestDecoder } from "../resp/decoder.ts";
 import { CHUNK_OVERHEAD_BYTES } from "../resp/decoder.ts";
-import { readDirectly } from "../transport/direct-io.ts";
 import { ANONYMOUS_FREE_BYTES } from "./anonymous-memory.ts";
 import type { ConnectionLifecycle } from "./connection-lifecycle.ts";
 import type { ConnectionOutput, OutputOwner } from "./connection-output.ts";
@@ -152,7 +151,8 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     this.#output = parts.output;
     this.#lifecycle = parts.lifecycle;
     this.window = new HeavyWindow(host.heavy);
-    readDirectly(socket, (chunk, isBorrowed) => {
+    // A stream lends a part of its link's input, which the decoder must not keep alive.
+    socket.on("data", (chunk: Buffer, isBorrowed?: boolean) => {
       this.#received(chunk);
       if (isBorrowed === true) this.#decoder.detach(chunk);
       owner.reportMemory();

@@ -6,7 +6,6 @@ import type { Session } from "../commands/session.ts";
 import { REPLY_FAILED } from "../group/error-replies.ts";
 import type { RequestDecoder } from "../resp/decoder.ts";
 import { ReplyWriter } from "../resp/encoder.ts";
-import { descriptorOf, writeDirectly } from "../transport/direct-io.ts";
 import * as errors from "./error-replies.ts";
 import type { PendingReply } from "./reply-queue.ts";
 import { ReplyQueue } from "./reply-queue.ts";
@@ -60,7 +59,6 @@ export class ConnectionOutput<Owner extends OutputOwner> {
   readonly #host: OutputHost<Owner>;
   readonly #socket: Socket;
   readonly #session: Session;
-  readonly #descriptor: number;
   readonly #decoder: Pick<RequestDecoder, "bufferedBytes">;
   /** The monotonic time at which the unsent output exceeded the soft limit. */
   #overSoftSinceMs: number | null = null;
@@ -78,7 +76,6 @@ export class ConnectionOutput<Owner extends OutputOwner> {
     this.#host = parts.host;
     this.#socket = parts.socket;
     this.#session = parts.session;
-    this.#descriptor = descriptorOf(parts.socket);
     this.#decoder = parts.decoder;
   }
 
@@ -147,7 +144,7 @@ export class ConnectionOutput<Owner extends OutputOwner> {
     if (this.writer.length === 0) return 0;
     const bytes = this.writer.take();
     this.#host.counters.outputBytes += bytes.length;
-    writeDirectly(this.#socket, this.#descriptor, bytes);
+    this.#socket.write(bytes);
     return bytes.length;
   }
 

@@ -16,7 +16,6 @@ import {
   writeFrameHeader,
 } from "./frame.ts";
 import type { Identity } from "./handshake.ts";
-import { descriptorOf, readDirectly, writeDirectly } from "./direct-io.ts";
 
 /** Bodies up to this size are copied into one buffer with their header, which is cheaper than writing two buffers. */
 const COPIED_BYTES_MAX = 32 * 1024;
@@ -44,7 +43,6 @@ export class Link {
   /** The number of ticks for which the link has been open. */
   ticks = 0;
   readonly #socket: Socket;
-  readonly #descriptor: number;
   readonly #options: LinkOptions;
   readonly #reader = new FrameReader();
   /** Reused for each frame that is sent while the socket has no unfinished write. */
@@ -61,10 +59,8 @@ export class Link {
     this.#options = options;
     const { socket } = options;
     this.#socket = socket;
-    this.#descriptor = descriptorOf(socket);
-    readDirectly(socket, (chunk, isBorrowed) => {
-      // Log entries keep views of the chunk.
-      this.receive(isBorrowed === true ? new Uint8Array(chunk) : chunk);
+    socket.on("data", (chunk) => {
+      this.receive(chunk);
     });
     socket.on("end", () => {
       this.#fail("it closed the connection");
@@ -111,7 +107,7 @@ export class Link {
       const frame = waiting === 0 ? this.#frame.subarray(0, length) : Buffer.allocUnsafe(length);
       writeFrameHeader(frame, body);
       frame.set(body, FRAME_HEADER_BYTES);
-      writeDirectly(socket, this.#descriptor, frame);
+      socket.write(frame);
     } else {
       socket.cork();
       socket.write(frameHeader(body));

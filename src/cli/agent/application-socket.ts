@@ -10,7 +10,6 @@ import type { HeldConnection } from "../../base/stale-input.ts";
 import { StaleInput } from "../../base/stale-input.ts";
 import { forwardEvents, pipeOf } from "../../client/connector/sockets.ts";
 import { systemClock, systemScheduler } from "../../node/clock.ts";
-import { descriptorOf, readDirectly, writeDirectly } from "../../transport/direct-io.ts";
 
 /** Every pause above `patience` is noticed. One that is shorter by `interval` never is. */
 const PAUSE_MS: Readonly<Record<"patience" | "interval", Millis>> = {
@@ -36,16 +35,11 @@ export class ApplicationSockets {
   }
 
   serve(socket: Socket): void {
-    const descriptor = descriptorOf(socket);
-    const write = (bytes: Uint8Array): boolean => {
-      if (socket.writable) writeDirectly(socket, descriptor, bytes);
-      return !socket.writableNeedDrain;
-    };
-    const events = this.#agent.accept({ ...pipeOf(socket), write }, socket.remotePort ?? 0);
+    const events = this.#agent.accept(pipeOf(socket), socket.remotePort ?? 0);
     const input = new Input(events);
-    const data = (chunk: Uint8Array, isBorrowed?: boolean): void => {
+    const data = (chunk: Uint8Array): void => {
       this.#stale.look();
-      input.received(isBorrowed === true ? new Uint8Array(chunk) : chunk);
+      input.received(chunk);
     };
     const leave = (): void => {
       this.#inputs.delete(input);
@@ -56,7 +50,7 @@ export class ApplicationSockets {
     socket.on("end", leave).on("error", leave).on("close", leave);
     forwardEvents(socket, events);
     socket.removeAllListeners("data");
-    readDirectly(socket, data);
+    socket.on("data", data);
   }
 }
 
