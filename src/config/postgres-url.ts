@@ -48,7 +48,7 @@ export function parsePostgresUrl(url: string): PostgresUrl | null {
   for (const pair of pairs) {
     const [name = "", ...rest] = pair.split("=");
     const text = rest.join("=");
-    // URL builders write the spaces between options as plus signs, which earlier releases accepted.
+    // URL builders write the spaces between options as plus signs.
     const value = name === "options" ? text.replace(/(?<=-c)\+|\+(?=-)/g, " ") : text;
     parameters.set(unescape(name), unescape(value));
   }

@@ -12,7 +12,7 @@ export interface Host {
   /** Differs from the name only with `hostaddr`. */
   readonly address: string;
   readonly port: number;
-  /** True for a default socket. If it rejects the login, `localhost` is still tried, as in earlier releases. */
+  /** True for a default socket. If it rejects the login, `localhost` is still tried. */
   readonly isDefault?: true;
 }
 

@@ -57,7 +57,7 @@ const KEYWORDS = {
   sslsni: { variable: "PGSSLSNI" },
   ssl_min_protocol_version: { variable: "PGSSLMINPROTOCOLVERSION", values: TLS_VERSIONS },
   ssl_max_protocol_version: { variable: "PGSSLMAXPROTOCOLVERSION", values: TLS_VERSIONS },
-  // The remaining keywords are those of the `pg` package, which parsed the URLs of earlier releases.
+  // The remaining keywords are those of the `pg` package.
   ssl: {},
   uselibpqcompat: {},
   statement_timeout: { values: /^\d{1,9}$/ },

@@ -32,7 +32,7 @@ export interface TlsPlan {
   readonly options: ConnectionOptions;
 }
 
-/** Returns the effective `sslmode`. An unknown value counts as `verify-full`, as in earlier releases. */
+/** Returns the effective `sslmode`. An unknown value counts as `verify-full`. */
 function modeOf(parameters: ConnectionParameters): string {
   const { sslmode, ssl, sslrootcert, sslnegotiation, requiressl } = parameters;
   if (sslrootcert === "system") return "verify-full";
@@ -57,15 +57,13 @@ export function tlsWarnings(parameters: ConnectionParameters): string[] {
   const mode = modeOf(parameters);
   const mentionsTls = (sslmode ?? ssl ?? sslrootcert ?? sslcert ?? sslkey) !== undefined;
   const isExplicit = ["disable", "no-verify", "verify-full"].includes(mode);
-  // The `pg` package applied `uselibpqcompat` only to `sslmode`.
+  // The `pg` package applies `uselibpqcompat` only to `sslmode`.
   const isIntended = uselibpqcompat === "true" && sslmode !== undefined;
   if (!mentionsTls || isExplicit || isIntended) return [];
   const risk = tlsAttempts(parameters).includes(false)
     ? "permits unencrypted connections"
     : "does not ensure that the certificate belongs to the server";
-  return [
-    `sslmode=${mode} ${risk}, as in psql; set sslmode=verify-full for the verification that Paxlock applied before version 0.7.0`,
-  ];
+  return [`sslmode=${mode} ${risk}, as in psql; set sslmode=verify-full on an untrusted network`];
 }
 
 /** Reads the certificate files. Unlike libpq, it throws if a file that a parameter names is missing. */
