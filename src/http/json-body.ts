@@ -1,5 +1,4 @@
 /** Reads a request body as JSON without losing information: bytes must be UTF-8, and numbers keep their digits. */
-import { isUtf8 } from "node:buffer";
 import type { FastifyInstance, FastifyRequest } from "fastify";
 import { badRequest, ProblemError, type Problem } from "./problem.ts";
 
@@ -11,6 +10,8 @@ export class NumberLiteral {
     this.text = text;
   }
 }
+
+const UTF8 = new TextDecoder("utf-8", { fatal: true });
 
 /** In valid JSON this matches every string and every number, and nothing inside a string. */
 const STRING_OR_NUMBER = /"(?:[^"\\]|\\.)*"|-?[0-9][0-9.eE+-]*/g;
@@ -44,13 +45,14 @@ export function parseBodies(routes: FastifyInstance): void {
 
 /** Parses JSON. Each number that is a field of the top-level object becomes a {@link NumberLiteral}. */
 function parseJson(bytes: Buffer): unknown {
-  if (!isUtf8(bytes)) throw badRequest("the request body is not valid UTF-8");
-  const text = bytes.toString("utf8").replace(/^\uFEFF/, "");
+  let text: string;
   let parsed: unknown;
   try {
+    text = UTF8.decode(bytes);
     parsed = JSON.parse(text);
   } catch (thrown) {
-    throw badRequest(`the request body is not valid JSON: ${(thrown as Error).message}`);
+    const cause = thrown instanceof SyntaxError ? `JSON: ${thrown.message}` : "UTF-8";
+    throw badRequest(`the request body is not valid ${cause}`);
   }
   if (typeof parsed !== "object" || parsed === null || Array.isArray(parsed)) return parsed;
   // Node 20 gives a reviver no access to the source text, so parse again with the numbers quoted.
