@@ -1,7 +1,7 @@
 /** Finds the certificate that expires first in a chain or in a file of certificate authorities. */
 import { X509Certificate } from "node:crypto";
 import type { CertificateStatus } from "../base/tls-settings.ts";
-import { pemBlocks } from "./pem.ts";
+import { pemBlocks } from "./tls-files.ts";
 
 const EXPIRING_MS_MAX = 14 * 24 * 3_600_000;
 
@@ -15,8 +15,8 @@ export type Validity = Omit<CertificateStatus, "kind" | "remainingMs" | "state">
  * file keeps both while an authority is being renewed.
  */
 export function firstToExpire(pem: string): Validity {
-  const all = pemBlocks(Buffer.from(pem)).map((block): Validity => {
-    const { subject = "", validFrom, validTo } = new X509Certificate(block.pem ?? "");
+  const all = pemBlocks(pem).map((block): Validity => {
+    const { subject = "", validFrom, validTo } = new X509Certificate(block.pem);
     return {
       subject: subject.replaceAll("\n", ", ").replace(/[^ -~]/gu, "?"),
       validFromMs: Date.parse(validFrom),

@@ -1,7 +1,6 @@
 /** Reads and validates certificate and key files for the server and the CLI. Each error names the option and the cause. */
 import { createPrivateKey, X509Certificate, type KeyObject } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { pemBlocks, type PemBlock } from "./pem.ts";
 
 /** A file and the option that names it. */
 export interface OptionFile {
@@ -63,7 +62,10 @@ export function readAuthorities(file: OptionFile): string {
 
 /** Reads Diffie-Hellman parameters, as PEM. */
 export function readDhParameters(file: OptionFile): string {
-  return readBlocks(file, "DH parameters", /^DH PARAMETERS$/).join("");
+  const [found] = readBlocks(file, "DH parameters", /^DH PARAMETERS$/);
+  if (typeof found === "string") return found;
+  // Node.js takes these parameters only as PEM.
+  return `-----BEGIN DH PARAMETERS-----\n${found.toString("base64")}\n-----END DH PARAMETERS-----\n`;
 }
 
 const USAGES = { serverAuth: "1.3.6.1.5.5.7.3.1", clientAuth: "1.3.6.1.5.5.7.3.2" } as const;
@@ -83,51 +85,85 @@ export function certificateProblem(leaf: X509Certificate, usages: readonly Usage
 }
 
 function readCertificates(file: OptionFile): { pem: string; certificate: X509Certificate }[] {
-  return readBlocks(file, "certificate", /^(TRUSTED |X509 )?CERTIFICATE$/).map((pem, index) => {
+  return readBlocks(file, "certificate", /^(TRUSTED |X509 )?CERTIFICATE$/).map((block, index) => {
+    let certificate: X509Certificate;
     try {
-      return { pem, certificate: new X509Certificate(pem) };
+      certificate = new X509Certificate(block);
     } catch {
-      throw new TlsFileError(file, `is damaged: certificate ${index + 1} cannot be decoded`);
+      throw undecodable(file, `certificate ${index + 1}`);
     }
-  });
-}
-
-function readPrivateKey(file: KeyFile): KeyObject {
-  const [pem = ""] = readBlocks(file, "private key", /^(RSA |EC |DSA |ENCRYPTED )?PRIVATE KEY$/);
-  const isEncrypted = /^(-----BEGIN ENCRYPTED |Proc-Type:)/m.test(pem);
-  const { option, passphrase = "" } = file;
-  if (isEncrypted && passphrase === "") {
-    const give = file.passphrase === undefined ? "" : `give --${option}-pass, or `;
-    throw new TlsFileError(file, `is encrypted; ${give}decrypt it with "openssl pkey -in FILE"`);
-  }
-  try {
-    return createPrivateKey({ key: pem, passphrase: Buffer.from(passphrase, "latin1") });
-  } catch {
+    if (typeof block === "string") return { pem: block, certificate };
+    if (certificate.raw.length === block.length) return { pem: String(certificate), certificate };
     throw new TlsFileError(
       file,
-      isEncrypted
-        ? `cannot be decrypted with --${option}-pass; check the passphrase`
-        : "is damaged: the private key cannot be decoded",
+      "has data after its DER certificate; give several certificates as PEM",
     );
-  }
+  });
 }
 
-/** Returns the blocks with a wanted label; there is at least one. */
-function readBlocks(file: OptionFile, what: string, wanted: RegExp): string[] {
+/** DER does not name the structure of a key. */
+const DER_KEY_TYPES = ["pkcs8", "pkcs1", "sec1"] as const;
+
+function readPrivateKey(file: KeyFile): KeyObject {
+  const [key] = readBlocks(file, "private key", /^(RSA |EC |DSA |ENCRYPTED )?PRIVATE KEY$/);
+  const forms =
+    typeof key === "string"
+      ? [{}]
+      : DER_KEY_TYPES.map((type) => ({ type, format: "der" as const }));
+  const { option, passphrase = "" } = file;
+  for (const form of forms) {
+    try {
+      return createPrivateKey({ key, ...form, passphrase: Buffer.from(passphrase, "latin1") });
+    } catch {
+      // The error does not tell a wrong passphrase from a wrong structure.
+    }
+  }
+  if (typeof key === "string" && !key.includes("ENCRYPTED"))
+    throw undecodable(file, "the private key");
+  const state = typeof key === "string" ? "is encrypted" : "is encrypted, or no DER private key";
+  if (passphrase !== "")
+    throw new TlsFileError(file, `cannot be decrypted with --${option}-pass; check the passphrase`);
+  const give = file.passphrase === undefined ? "" : `give --${option}-pass, or `;
+  throw new TlsFileError(file, `${state}; ${give}decrypt it with "openssl pkey -in FILE"`);
+}
+
+const REMEDY =
+  'save it as ASCII text with its original lines, or convert a PKCS#12 or PKCS#7 file with "openssl pkcs12" or "openssl pkcs7"';
+
+function undecodable(file: OptionFile, what: string): TlsFileError {
+  return new TlsFileError(
+    file,
+    `is damaged or in another format: ${what} cannot be decoded; ${REMEDY}`,
+  );
+}
+
+/** A block that is commented out does not match. One without an END line reaches to the next block. */
+const PEM_BLOCK =
+  /(?<=^|-----)-----BEGIN ([A-Z0-9 ]+)-----[^]*?(?:-----END \1-----|(?=-----BEGIN |(?![^])))/gm;
+const DER_SEQUENCE = 0x30;
+
+/** Splits PEM text, because Node.js decodes only the first block of a file. */
+export function pemBlocks(text: string): { readonly label: string; readonly pem: string }[] {
+  const lines = text.split(/\r\n?|\n/).map((line) => line.trim());
+  const blocks = [...lines.join("\n").matchAll(PEM_BLOCK)];
+  return blocks.map(([pem, label = ""]) => ({ label, pem: `${pem}\n` }));
+}
+
+type Block = string | Buffer;
+
+/** Returns the PEM blocks with a wanted label, or the bytes of a DER file. */
+function readBlocks(file: OptionFile, what: string, wanted: RegExp): [Block, ...Block[]] {
   const bytes = readBytes(file);
   if (bytes.length === 0) throw new TlsFileError(file, "is empty");
-  const blocks = pemBlocks(bytes);
-  const found = blocks.filter(({ label }) => wanted.test(label));
-  if (found.length === 0) throw new TlsFileError(file, `contains no ${what}${instead(blocks)}`);
-  return found.map(({ label, pem }) => {
-    if (pem !== null) return pem;
-    throw new TlsFileError(file, `is truncated: the line -----END ${label}----- is missing`);
-  });
+  const blocks = pemBlocks(bytes.toString());
+  if (blocks.length === 0 && bytes[0] === DER_SEQUENCE) return [bytes];
+  const [first, ...others] = blocks.filter(({ label }) => wanted.test(label)).map(({ pem }) => pem);
+  if (first !== undefined) return [first, ...others];
+  throw new TlsFileError(file, `contains no ${what}${instead(blocks.map(({ label }) => label))}`);
 }
 
 /** Files that are commonly given by mistake, by PEM label. The first match applies. */
 const MISTAKES: readonly (readonly [RegExp, string])[] = [
-  [/^PKCS12$/, 'a PKCS#12 archive; convert it with "openssl pkcs12 -nodes -in FILE"'],
   [/^PKCS7$/, 'a PKCS#7 bundle; convert it with "openssl pkcs7 -print_certs -in FILE"'],
   [/^OPENSSH /, 'an OpenSSH key; convert a copy with "ssh-keygen -p -m PKCS8 -f FILE"'],
   [/REQUEST$/, "a certificate signing request; give the certificate that was issued for it"],
@@ -136,11 +172,10 @@ const MISTAKES: readonly (readonly [RegExp, string])[] = [
   [/PUBLIC KEY$/, "a public key"],
 ];
 
-function instead(blocks: readonly PemBlock[]): string {
-  const [first] = blocks;
-  if (first === undefined) return " in PEM or DER format";
-  const mistake = MISTAKES.find(([pattern]) => blocks.some(({ label }) => pattern.test(label)));
-  return `, but ${mistake?.[1] ?? `a block of type ${first.label}`}`;
+function instead(labels: readonly string[]): string {
+  if (labels.length === 0) return ` in PEM or DER format; ${REMEDY}`;
+  const mistake = MISTAKES.find(([pattern]) => labels.some((label) => pattern.test(label)));
+  return `, but ${mistake?.[1] ?? `a block of type ${labels[0]}`}`;
 }
 
 const READ_FAILURES: ReadonlyMap<unknown, string> = new Map([

@@ -1,12 +1,10 @@
-/** Certificate and key files load however they were saved, and each rejection names its cause. */
+/** Certificate and key files load as PEM or DER, and each rejection names its cause. */
 // runner: slow
 import { execFileSync } from "node:child_process";
 import { X509Certificate } from "node:crypto";
 import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import fc from "fast-check";
 import * as assert from "uvu/assert";
-import { pemBlocks } from "../../src/transport/pem.ts";
 import { DEFAULT_TLS_POLICY } from "../../src/transport/tls-policy.ts";
 import type { TlsFiles } from "../../src/base/tls-settings.ts";
 import type { LoadedTls, TlsMaterial } from "../../src/transport/tls.ts";
@@ -22,17 +20,19 @@ const SAVED_AS: Readonly<Record<string, (pem: string) => string | Buffer>> = {
   "UTF-8 with a byte-order mark": (pem) => `\uFEFF${pem}`,
   CRLF: (pem) => pem.replaceAll("\n", "\r\n"),
   CR: (pem) => pem.replaceAll("\n", "\r"),
-  "UTF-16LE": (pem) => utf16(`\uFEFF${pem.replaceAll("\n", "\r\n")}`),
-  "UTF-16BE without a byte-order mark": (pem) => utf16(pem).swap16(),
   "surrounding text": (pem) => `Bag Attributes\n  friendlyName: Zoë\n${pem}Regards\n`,
   "indentation and trailing spaces": (pem) => pem.replace(/^(.+)$/gm, " \u00A0\t$1  "),
-  "blank lines": (pem) => pem.replaceAll("\n", "\n\n"),
   "no final newline": (pem) => pem.trimEnd(),
+  DER: (pem) => Buffer.from(body(pem), "base64"),
+};
+
+const MANGLED: Readonly<Record<string, (pem: string) => string | Buffer>> = {
+  "UTF-16": (pem) => utf16(`\uFEFF${pem}`),
+  "blank lines": (pem) => pem.replaceAll("\n", "\n\n"),
   "one line": (pem) => pem.replaceAll("\n", " "),
   "a JSON string": (pem) => JSON.stringify(pem),
   "base64 of the whole file": (pem) => `${Buffer.from(pem).toString("base64")}\n`,
   "base64 without markers": body,
-  DER: (pem) => Buffer.from(body(pem), "base64"),
 };
 
 interface Fixture {
@@ -78,6 +78,17 @@ suite(
           const saved = (path: string): string => save(convert(text(path)));
           const variant = { cert: saved(files.cert), key: saved(files.key), ca: saved(files.ca) };
           assert.equal(material(loadPeerTls(variant)), expected, name);
+        }
+      });
+    });
+
+    test("a file that is neither PEM nor DER is rejected with the remedy", async () => {
+      await withFixture(({ files, save }) => {
+        for (const [name, convert] of Object.entries(MANGLED)) {
+          for (const part of ["cert", "key", "ca"] as const) {
+            const loaded = loadPeerTls({ ...files, [part]: save(convert(text(files[part]))) });
+            assert.match(complaint(loaded), "save it as ASCII text", `${name}, ${part}`);
+          }
         }
       });
     });
@@ -128,9 +139,9 @@ suite(
           const load = (passphrase: string): LoadedTls =>
             loadClientTls({ ...files, key }, DEFAULT_TLS_POLICY, passphrase);
           assert.is(material(load("secret")).key, plain);
-          assert.match(complaint(load("")), "is encrypted; give --tls-key-file-pass, or decrypt");
+          assert.match(complaint(load("")), /is encrypted.*; give --tls-key-file-pass, or decrypt/);
           assert.match(complaint(load("wrong")), "cannot be decrypted with --tls-key-file-pass");
-          assert.match(complaint(loadPeerTls({ ...files, key })), "is encrypted; decrypt it");
+          assert.match(complaint(loadPeerTls({ ...files, key })), /is encrypted.*; decrypt it/);
         }
       });
     });
@@ -138,6 +149,7 @@ suite(
     test("each rejection names the option and the cause", async () => {
       await withFixture(async ({ authority, files, save, openssl }) => {
         const { cert, key } = files;
+        const der = new X509Certificate(text(cert)).raw;
         const weak = openssl("genrsa 512");
         const archive = openssl("pkcs12 -export -passout pass:x -in", cert, "-inkey", key);
         const cases: [Partial<TlsFiles>, RegExp][] = [
@@ -153,10 +165,17 @@ suite(
             { cert: openssl("req -new -subj /CN=a -key", key) },
             /but a certificate signing request/,
           ],
-          [{ cert: archive }, /-cert .* but a PKCS#12 archive; convert it/],
-          [{ ca: openssl("crl2pkcs7 -nocrl -outform DER -certfile", cert) }, /a PKCS#7 bundle/],
-          [{ cert: save(text(cert) + text(files.ca).slice(0, 200)) }, /-cert \S+ is truncated/],
-          [{ ca: save(text(cert) + text(cert).replace("MI", "")) }, /damaged: certificate 2/],
+          [{ cert: archive }, /-cert .* convert a PKCS#12 or/],
+          [
+            { ca: openssl("crl2pkcs7 -nocrl -outform DER -certfile", cert) },
+            /-ca .* or PKCS#7 file/,
+          ],
+          [{ ca: save(Buffer.concat([der, der])) }, /give several certificates as PEM/],
+          [
+            { cert: save(text(cert) + text(files.ca).slice(0, 200)) },
+            /-cert \S+ is damaged.*: certificate 2/,
+          ],
+          [{ ca: save(text(cert) + text(cert).replace("MI", "")) }, /damaged.*: certificate 2/],
           [{ key: save(text(key).replace("MI", "")) }, /-key \S+ is damaged/],
           [{ key: (await authority.sign("other")).key }, /-key \S+ does not match --peer-tls-cert/],
           [{ key: weak }, /does not match .* \(the key is RSA, the certificate is for EC\)/],
@@ -217,16 +236,6 @@ suite(
         assert.match(lines.join(), "is not valid before");
         assert.is(material(loaded).cert, text(renewed.cert));
       });
-    });
-
-    test("no content makes the parser throw", () => {
-      const der = fc.uint8Array().map((bytes) => [0x30, bytes.length, ...bytes]);
-      fc.assert(
-        fc.property(fc.oneof(fc.uint8Array(), der), (bytes) => {
-          assert.instance(pemBlocks(Buffer.from(bytes)), Array);
-        }),
-        { numRuns: 500 },
-      );
     });
   },
   { needs: "openssl", timeoutMs: 30_000 },
