@@ -32,16 +32,14 @@ suite(
             const { code, stdout } = await status(node.port);
             assert.is(code, 1);
             assert.match(stdout, /! history sink \S+ is failing on node 1: .*misspelled/);
-            assert.match(node.stdout, "the value of every string key");
           },
         );
-        const args = ["--history", postgres.url(), "--history-owners", "digest"];
+        const args = ["--history", postgres.url()];
         await withPaxlock({ directory, args }, async (node) => {
           const client = await node.client();
           await untilInfo(client, /exported=[1-9]/);
           assert.equal(await found(client, "OWNER", "secret"), [ownerDigest("secret")]);
           assert.match((await status(node.port)).stdout, "All is well");
-          assert.not.match(node.stdout, "the value of every string key");
 
           await postgres.query(
             "TRUNCATE paxlock.lock_events; UPDATE paxlock.streams SET sequence = 0",

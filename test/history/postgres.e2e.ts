@@ -297,8 +297,11 @@ const CASES: Record<string, (world: World) => Promise<void>> = {
     await append(sink, "x-1-a", [{ token: "1" }], "old@x");
     await append(sink, "x-2-a", [{ key: "other", token: "1", atMs: DAY_MS }], "old@x");
     const early = { cluster: "old", fromMs: START_MS + 5, toMs: START_MS + 10 };
-    assert.equal(codesOf(await ask(url, { cluster: "new@y", keys: [] }, early)), ["unverified"]);
-    assert.equal(codesOf(await ask(url, { cluster: "old@x", keys: [] }, early)), []);
+    assert.equal(codesOf(await ask(url, { cluster: "new@y", keys: [] }, early)), [
+      "before-start",
+      "unverified",
+    ]);
+    assert.equal(codesOf(await ask(url, { cluster: "old@x", keys: [] }, early)), ["before-start"]);
   },
 
   async "an answer warns about times at which its key was not recorded"({ url, sink }) {
@@ -362,8 +365,8 @@ const CASES: Record<string, (world: World) => Promise<void>> = {
 
     // Another cluster's current holds cannot be read.
     const other = { cluster: "c2", keys: [] };
-    assert.equal(await codes("job", 8, other), ["grant-missing"]);
-    assert.equal(await codes("late", 8, other), []);
+    assert.equal(await codes("job", 8, other), ["unverified", "grant-missing"]);
+    assert.equal(await codes("late", 8, other), ["unverified"]);
 
     await append(sink, "s", [{ sequence: 20, kind: "rejected", atMs: 11 * DAY_MS }]);
     assert.equal(await codes("late", 8), []);
@@ -436,7 +439,10 @@ const CASES: Record<string, (world: World) => Promise<void>> = {
       const question = { cluster: "paxlock@aa", wants: "state", ...period } as const;
       return codesOf(await ask(world.url, { cluster: "paxlock@bb", keys: [] }, question));
     };
-    assert.equal([await codes(1), await codes(2)], [[], ["not-exported"]]);
+    assert.equal(
+      [await codes(1), await codes(2)],
+      [["unverified"], ["unverified", "not-exported"]],
+    );
   },
 
   async "newer events of another group do not vouch for a group that is down or behind"(world) {

@@ -59,19 +59,25 @@ const tokensOf = ({ events }: HistoryAnswer): unknown[] => events.map(({ token }
 async function checkAnswers(client: RespClient): Promise<void> {
   const state = await ask(client, "KEY", "job", "AT", timeOf(3));
   const owners = [state.holds, state.waiters].map((list) => list.map(({ owner }) => owner));
-  assert.equal([owners, state.warnings], [[["a"], ["b"]], []]);
+  assert.equal([owners, codesOf(state)], [[["a"], ["b"]], ["unverified"]]);
   assert.equal((await ask(client, "KEY", "job", "AT", timeOf(5))).waiters, []);
   assert.equal((await ask(client, "KEY", "job", "AT", timeOf(7))).holds, []);
 
   const skewed = await ask(client, "KEY", "skewed", "TO", timeOf(20));
-  assert.equal([tokensOf(skewed), codesOf(skewed)], [["3", "3", "4", "4"], ["clock"]]);
+  assert.equal(
+    [tokensOf(skewed), codesOf(skewed)],
+    [
+      ["3", "3", "4", "4"],
+      ["unverified", "clock"],
+    ],
+  );
   for (const [key, timeMs, code] of [
     ["skewed", timeOf(13), "clock"],
     ["secret", timeOf(19), "grant-missing"],
     ["job", START_MS - HOUR_MS, "before-start"],
     ["job", timeOf(99), "not-exported"],
   ] as const) {
-    assert.equal(codesOf(await ask(client, "KEY", key, "AT", timeMs)), [code]);
+    assert.equal(codesOf(await ask(client, "KEY", key, "AT", timeMs)).sort(), [code, "unverified"]);
   }
   for (const key of AWKWARD_TEXTS) assert.is((await ask(client, "KEY", key)).events.length, 1);
   assert.match(await errorOf(client, "AT", 1), "need a KEY");
@@ -196,7 +202,7 @@ suite(
           await append(sink, "s", [at(40, { sequence: 100, kind: "rejected" })]);
           await sink.close();
           const doubted = await ask(client, "KEY", "open", "AT", timeOf(35));
-          assert.equal(codesOf(doubted), ["gap", "end-missing"]);
+          assert.equal(codesOf(doubted), ["gap", "unverified", "end-missing"]);
 
           await postgres.crash();
           assert.match(await errorOf(client), "TRYAGAIN cannot read the history database");
@@ -214,7 +220,7 @@ suite(
             await admin.call("ACL", "SETUSER", "clerk", "on", ">pw", "~*", "+@all", "tenant=shop");
             const clerk = await node.client();
             await clerk.call("AUTH", "clerk", "pw");
-            await clerk.call("SET", "job", owner, "NX", "PX", 600_000);
+            await clerk.call("LOCK.ACQUIRE", "job", owner, 600_000);
             const { events, holds } = await until("the grant is stored", async () => {
               const reply = await clerk.call("LOCK.HISTORY", "KEY", "job", "HOLDS");
               const answer = typeof reply === "string" ? readAnswer(reply) : null;
