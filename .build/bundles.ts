@@ -1,9 +1,10 @@
 /** The bundles in `dist`. */
-import { chmodSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { chmodSync, copyFileSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { BuildOptions } from "esbuild";
 import { build } from "esbuild";
+import { FROZEN_PATH } from "../src/node/load-frozen.ts";
 import { inFunctionScope } from "./function-scope.ts";
 import { buildLua } from "./lua.ts";
 
@@ -21,7 +22,7 @@ const FOR_NODE = {
   sourcesContent: false,
 } satisfies BuildOptions;
 
-/** Bundles the command-line program, its threads and the ES module client, and builds the Lua interpreter. */
+/** Bundles the command-line program, its threads and the ES module client, and adds the frozen machine and Lua. */
 export async function bundlePrograms(): Promise<void> {
   const options = { ...FOR_NODE, format: "esm", write: false } satisfies BuildOptions;
   const results = await Promise.all([
@@ -52,6 +53,7 @@ export async function bundlePrograms(): Promise<void> {
     write(path, isChunk ? withAsciiComments(inFunctionScope(path, text)) : text);
   }
   chmodSync(join(root, "dist/cli/main.js"), 0o755);
+  copyFileSync(FROZEN_PATH, join(root, "dist/cli", basename(FROZEN_PATH)));
   await buildLua();
 }
 

@@ -21,6 +21,7 @@ const LANGUAGES = readdirSync("test/libraries").flatMap(
 /** Each stage must take less than 90 minutes on two cores. The first one installs the tools of the others. */
 const STAGES = new Map([
   ["ci", ".ci/run"],
+  ["frozen-machine", "node --import tsx .build/frozen/generate.ts check"],
   ["processes-1", `${RUNNER} release --shard=1/2 .e2e.ts`],
   ["processes-2", `${RUNNER} release --shard=2/2 .e2e.ts`],
   ["planted-bugs", `${RUNNER} release .long.ts`],
