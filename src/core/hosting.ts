@@ -85,7 +85,8 @@ export class Hosting {
     const index = Math.max(oldest, message.kind === "heartbeat" ? message.chosen : 0);
     const target: SnapshotTarget = {
       id: group,
-      machine: { appliedIndex: oldest - 1, featureLevel: catalog.releaseLevel },
+      appliedIndex: oldest - 1,
+      machine: { featureLevel: catalog.releaseLevel },
       requiredMember: self,
       pauseApplying: () => undefined,
       resumeApplying: () => undefined,

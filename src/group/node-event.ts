@@ -75,6 +75,13 @@ export type NodeEvent =
       readonly to: NodeId;
       readonly reason: string;
     }
+  /** The progress of a replica whose state is from an earlier release. */
+  | {
+      readonly kind: "migration";
+      readonly group: GroupId;
+      readonly state: "begun" | "installed" | "given up";
+      readonly detail: string;
+    }
   /** The progress of a snapshot that this node is receiving. */
   | {
       readonly kind: "snapshot";

@@ -160,6 +160,13 @@ function knownMembers(meta: Uint8Array | null): readonly Member[] {
   return meta === null ? [] : (decodeGroupMeta(meta)?.members ?? []);
 }
 
+const MIGRATION_MESSAGES = {
+  begun:
+    "migrating data of an earlier release; this node serves the group once a majority runs and an upgraded node has led it",
+  installed: "the data has been migrated",
+  "given up": "the migrated data could not be stored; the node will try again",
+};
+
 /** Logs a cluster event for operators. */
 export function logEvent(log: Logger, event: NodeEvent): void {
   switch (event.kind) {
@@ -299,6 +306,11 @@ export function logEvent(log: Logger, event: NodeEvent): void {
         "cannot read the group's snapshot from disk for another node; that node will retry",
       );
       return;
+    }
+    case "migration": {
+      const { group, state, detail } = event;
+      log[state === "given up" ? "error" : "info"]({ group, detail }, MIGRATION_MESSAGES[state]);
+      break;
     }
     case "snapshot": {
       const { group, from, state, detail } = event;

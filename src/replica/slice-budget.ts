@@ -63,6 +63,11 @@ export class SliceBudget implements Budget {
     this.isSpent = isWithheld;
   }
 
+  /** Ends the turn's budget, because other work has taken its time. */
+  spend(): void {
+    this.isSpent = true;
+  }
+
   start(operation: Operation): void {
     this.#tenant = senderOf(operation);
     this.#kind = workKind(operation);

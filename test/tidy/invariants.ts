@@ -29,6 +29,7 @@ export const INVARIANT_SUBJECTS: Readonly<Record<string, string>> = {
   Q: "replica checks",
   R: "restore",
   S: "streams and receipts",
+  U: "migration of old states",
   V: "Redlock votes",
   X: "cluster splits",
 };
