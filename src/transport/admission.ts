@@ -18,7 +18,9 @@ import type { PeerAnswer, Sender } from "./verdict.ts";
 import { isCredible, verdictOf } from "./verdict.ts";
 
 /** Identifies one boot of a node on one data directory, and includes the end position of its log. */
-export interface FolderStart extends Pick<Identity, "incarnation" | "boot" | "session" | "logEnd"> {
+export interface FolderStart extends Pick<Identity, "incarnation" | "boot" | "session"> {
+  /** Absent in a stored record that has no log end. */
+  readonly logEnd?: number;
   /** The node's IP address on its last link. Only stored for a node that has a host name. */
   readonly ip?: string;
 }
@@ -240,7 +242,7 @@ export class Admission {
   remember(other: Identity, done: (failure: string | null) => void): void {
     const { acquaintances } = this.#host;
     const { node, incarnation, boot, session, logEnd } = other;
-    const start = { incarnation, boot, session, ...(logEnd === undefined ? {} : { logEnd }) };
+    const start = { incarnation, boot, session, logEnd };
     const before = this.#remembering.get(node);
     if (before !== undefined) {
       // Both nodes usually dial at the same time. Of two different boots, only one may be recorded first.

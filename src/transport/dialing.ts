@@ -171,8 +171,7 @@ export class Dial {
       if (refusal !== null) {
         this.#say("refusal", refusal);
         this.#end({ kind: "refused-here", refusal });
-      } else if (kind === "knock" || this.#options.self.isEmpty === true) {
-        // An older release offers a link even to a node with an empty data directory.
+      } else if (kind === "knock") {
         this.#end({ kind: "knocked" });
       } else {
         this.#say("confirm");

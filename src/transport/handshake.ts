@@ -10,7 +10,7 @@
  * Both nodes of a pair dial, but only one node's connections become links ({@link dials}), so simultaneous
  * attempts produce exactly one link. The other node's connection is a *knock*: the receiver verifies it,
  * closes it and immediately dials back. If that does not work, as with an outdated DNS record, the receiver answers
- * a later knock with `link`, and makes no connection of its own meanwhile. Dialers of every release accept that.
+ * a later knock with `link`, and makes no connection of its own meanwhile.
  * While either node has an empty data directory (`bootstrap-check.ts`), every connection is a knock and no node
  * dials back.
  *
@@ -23,7 +23,7 @@
  * | checksum | u32, little endian: CRC-32C of all preceding bytes |
  *
  * The magic, version, kind and refusal format must never change. Later releases may append fields to the
- * identity, which earlier releases ignore. From handshake version 2 on, different releases can connect, and
+ * identity, which earlier releases ignore. A node links only with peers that support `LEAST_FEATURE_LEVEL`, and
  * the peer's feature level determines which messages it may be sent.
  */
 import { ByteReader, ByteWriter } from "../base/bytes.ts";
@@ -32,11 +32,13 @@ import type { Millis, NodeId } from "../base/ids.ts";
 import { PEER_HANDSHAKE_BYTES_MAX } from "../base/limits.ts";
 import type { Lineage } from "../base/lineage.ts";
 import { isDescendantOf, parentClusterId } from "../base/lineage.ts";
+import { LEAST_FEATURE_LEVEL } from "../machine/feature-level.ts";
 
 export const HANDSHAKE_VERSION = 2;
 
-/** The last handshake version without feature levels. */
-const UNLEVELLED_VERSION = 1;
+/** The way forward for a node that is too old for a rolling upgrade. */
+const OFFLINE_UPGRADE =
+  "stop all nodes, copy their data directories, and start each with the newer release";
 
 /** The information that a node sends about itself in the handshake. */
 export interface Identity {
@@ -57,18 +59,18 @@ export interface Identity {
   readonly release: string;
   /** The highest feature level that the node supports, see `machine/feature-level.ts`. */
   readonly featureLevel: number;
-  /** Set until a node with an empty data directory has passed the bootstrap check. Older releases ignore it. */
+  /** Set until a node with an empty data directory has passed the bootstrap check. */
   readonly isEmpty?: boolean;
-  /** The node's `--hold-feature-level`, if set. Older releases ignore it. */
+  /** Only release 0.14.0 sends this: the value of its option `--hold-feature-level`. */
   readonly pinnedLevel?: number;
-  /** The node's own entry in its `--peers`. Releases before 0.5.0 send none of the remaining fields. */
-  readonly address?: string;
+  /** The node's own entry in its `--peers`, or empty. */
+  readonly address: string;
   /** The host name of the machine, and the address on which the process listens. */
-  readonly site?: string;
+  readonly site: string;
   /** True if the node is a member of a cluster that has a leader. */
   readonly isServing?: boolean;
-  /** The node's `Storage.logEnd` when this process started. Releases before 0.6.0 do not send it. */
-  readonly logEnd?: number;
+  /** The node's `Storage.logEnd` when this process started. */
+  readonly logEnd: number;
 }
 
 /** The reason for rejecting a handshake. The text names both nodes by ID, so it makes sense in either node's log. */
@@ -117,9 +119,6 @@ const VERSION_PLACE = MAGIC.length;
 const LENGTH_PLACE = VERSION_PLACE + 4;
 const HEADER_BYTES = LENGTH_PLACE + 4;
 const CHECKSUM_BYTES = 4;
-
-/** The byte after the feature level for {@link Identity.isEmpty}. Otherwise it is absent or 0. */
-const EMPTY_MARK = 1;
 
 /** The maximum length of a rejection reason from another node. */
 const REASON_LENGTH_MAX = 1024;
@@ -244,19 +243,16 @@ function writeIdentity(writer: ByteWriter, identity: Identity): void {
   writer.number(identity.leaseMs);
   writer.text(identity.release);
   writer.varint(identity.featureLevel);
-  const { isEmpty = false, pinnedLevel, address, site = "", isServing = false } = identity;
-  const hasMore = pinnedLevel !== undefined || address !== undefined;
-  if (isEmpty || hasMore) writer.u8(isEmpty ? EMPTY_MARK : 0);
-  if (hasMore) writer.varint(pinnedLevel ?? 0);
-  if (address === undefined) return;
-  writer.text(address);
-  writer.text(site);
-  writer.u8(Number(isServing));
-  if (identity.logEnd !== undefined) writer.varint(identity.logEnd);
+  writer.u8(Number(identity.isEmpty === true));
+  writer.varint(identity.pinnedLevel ?? 0);
+  writer.text(identity.address);
+  writer.text(identity.site);
+  writer.u8(Number(identity.isServing === true));
+  writer.varint(identity.logEnd);
 }
 
 function readIdentity(reader: ByteReader): Identity {
-  return {
+  const head = {
     node: 0,
     clusterId: printable(reader.text()),
     incarnation: printable(reader.text()),
@@ -267,27 +263,21 @@ function readIdentity(reader: ByteReader): Identity {
     leaseMs: reader.number(),
     release: printable(reader.text()),
     featureLevel: reader.varint(),
-    ...(reader.remaining > 0 && reader.u8() === EMPTY_MARK ? { isEmpty: true } : {}),
-    ...(reader.remaining > 0 ? readPin(reader) : {}),
-    ...readLocation(new ByteReader(reader.bytes(reader.remaining))),
   };
-}
-
-function readPin(reader: ByteReader): Pick<Identity, "pinnedLevel"> {
-  const pinnedLevel = reader.varint();
-  return pinnedLevel === 0 ? {} : { pinnedLevel };
-}
-
-function readLocation(
-  reader: ByteReader,
-): Pick<Identity, "address" | "site" | "isServing" | "logEnd"> {
-  const location = {
-    address: printable(reader.text()),
-    site: printable(reader.text()),
-    isServing: reader.u8() === 1,
+  const rest = new ByteReader(reader.bytes(reader.remaining));
+  const [isEmpty, pinnedLevel] = [rest.u8() === 1, rest.varint()];
+  const tail = {
+    ...(isEmpty && { isEmpty }),
+    ...(pinnedLevel !== 0 && { pinnedLevel }),
+    address: printable(rest.text()),
+    site: printable(rest.text()),
+    ...(rest.u8() === 1 && { isServing: true }),
+    logEnd: rest.varint(),
   };
-  const end = reader.remaining > 0 ? { logEnd: reader.varint() } : {};
-  return reader.failed() ? {} : { ...location, ...end };
+  if (!rest.failed()) return { ...head, ...tail };
+  if (head.featureLevel >= LEAST_FEATURE_LEVEL) reader.fail();
+  // The node is rejected for its release. Its unknown log end must not count as a rollback.
+  return { ...head, address: "", site: "", logEnd: Infinity };
 }
 
 /** Replaces unprintable characters, so that text from another node is safe to log. */
@@ -402,7 +392,7 @@ function refuseNumber(
 
 /** The refusal for a process that runs on a copy of the data directory of `original`. */
 export function duplicateRefusal({ node, address }: Identity): Refusal {
-  const place = address === undefined ? "" : ` at ${address}`;
+  const place = address === "" ? "" : ` at ${address}`;
   return {
     code: "duplicate",
     reason: `node ${node} is already running${place}, and a second process uses a copy of its data directory`,
@@ -410,23 +400,38 @@ export function duplicateRefusal({ node, address }: Identity): Refusal {
 }
 
 function refuseLevel(self: Identity, other: Identity, inUse: number): Refusal | null {
-  if (other.featureLevel >= inUse) return null;
-  return {
-    code: "level",
-    reason:
-      `node ${other.node} runs release ${other.release}, which supports feature levels up to ` +
-      `${other.featureLevel}, but the cluster uses level ${inUse}; upgrade it to the release ` +
-      `of node ${self.node}, ${self.release}`,
-  };
+  const { node, release, featureLevel, pinnedLevel = Infinity } = other;
+  if (featureLevel < LEAST_FEATURE_LEVEL) {
+    return {
+      code: "level",
+      reason: `node ${node} runs release ${release}, which cannot run in a cluster with release ${self.release} of node ${self.node}; ${OFFLINE_UPGRADE}`,
+    };
+  }
+  if (featureLevel < inUse) {
+    return {
+      code: "level",
+      reason:
+        `node ${node} runs release ${release}, which supports feature levels up to ` +
+        `${featureLevel}, but the cluster uses level ${inUse}; upgrade it to the release ` +
+        `of node ${self.node}, ${self.release}`,
+    };
+  }
+  // This node would raise the level as soon as it led a group. A pin never lowers the level in use.
+  if (Math.max(pinnedLevel, inUse) < LEAST_FEATURE_LEVEL) {
+    return {
+      code: "level",
+      reason:
+        `node ${node} holds feature level ${pinnedLevel}, but release ${self.release} of node ` +
+        `${self.node} needs level ${LEAST_FEATURE_LEVEL}; restart node ${node} without ` +
+        `--hold-feature-level, which lets the level rise for good, or run release ${release} on node ${self.node}`,
+    };
+  }
+  return null;
 }
 
 /** Describes a handshake version mismatch. The text completes a sentence that starts with the other node's name. */
 export function versionProblem(self: NodeId, version: number): string {
-  const versions = `speaks version ${version} of the peer protocol, but node ${self} speaks version ${HANDSHAKE_VERSION}`;
-  return version === UNLEVELLED_VERSION
-    ? `${versions}; its release cannot run in a cluster with newer ones: stop all nodes, then ` +
-        "start each with the new release on its data directory"
-    : `${versions}; run the same release on both`;
+  return `speaks version ${version} of the peer protocol, but node ${self} speaks version ${HANDSHAKE_VERSION}; ${OFFLINE_UPGRADE}`;
 }
 
 function refuseSettings(self: Identity, other: Identity): Refusal | null {

@@ -159,7 +159,7 @@ export class PeerTransport implements Transport {
     if (this.#closing !== null) return;
     this.#handler = handler;
     this.#ticker = setInterval(this.#tick, this.#timing.tickMs);
-    const { address = "", isEmpty = false, boot } = this.#self;
+    const { address, isEmpty = false, boot } = this.#self;
     const recorded = this.#recordedAddress;
     const hasMoved = !isEmpty && address !== "" && recorded !== "" && recorded !== address;
     if (hasMoved) {
@@ -776,8 +776,7 @@ export class PeerTransport implements Transport {
     if (this.#admission.eitherIsEmpty(other)) return;
     // A node that joins may not know the leader's address, and learns the member list only from the leader.
     const isWanted =
-      this.#options.isServing?.() !== true &&
-      isDialable(other.address ?? "", this.#recordedAddress);
+      this.#options.isServing?.() !== true && isDialable(other.address, this.#recordedAddress);
     if (!isWanted && !this.#peers.has(other.node)) return;
     const peer = this.#peer(other.node);
     peer.announced = other.address;

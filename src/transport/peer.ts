@@ -27,7 +27,7 @@ export class Peer {
   address: string | null;
   link: Link | null = null;
   /** The address that the peer listed for itself in its last accepted handshake. */
-  announced: string | undefined = undefined;
+  announced = "";
   /** The route to `address` comes first. All routes are idle while there is a link. */
   routes: Route[] = [];
   /** The peer's IP address on the last link, which may have been before this node's restart. */
@@ -57,7 +57,7 @@ export class Peer {
   announcedAddress(): string | null {
     const { announced, address } = this;
     const known = address ?? this.#host.ownAddress();
-    return announced !== undefined && isDialable(announced, known) ? announced : null;
+    return isDialable(announced, known) ? announced : null;
   }
 
   /** Keeps one route for each known address, and stops the other routes. */

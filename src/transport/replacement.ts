@@ -25,7 +25,7 @@ export function refuseReplaced(
   const directory = directories.get(expected);
   if (directory === undefined && directories.size > 0 && !isInitialMember(other, expected))
     return null;
-  const address = self.address === undefined ? "" : ` at ${self.address}`;
+  const address = self.address === "" ? "" : ` at ${self.address}`;
   const evidence = directory === undefined ? "" : `, whose data directory was ${directory}`;
   return {
     code: "replaced",
@@ -35,7 +35,7 @@ export function refuseReplaced(
 
 /**
  * True if the refusal that `self` received at the address of a peer concerns its own cluster. `peer.directory` is null
- * if no such peer has ever been seen. Releases before 0.8.0 name no directory.
+ * if no such peer has ever been seen. The refusal names no directory if the copy has none for the peer.
  */
 export function provesReplacement(
   reason: string,

@@ -1,11 +1,11 @@
 /** Storing a verdict (the reason why a node must never start again), and the data to which it applies. */
 import {
   cpSync,
-  existsSync,
   mkdirSync,
   readdirSync,
   rmSync,
   statSync,
+  symlinkSync,
   truncateSync,
   writeFileSync,
 } from "node:fs";
@@ -78,7 +78,7 @@ suite("cluster/verdict-file", (test) => {
     });
   });
 
-  test("[D1] a removed node cannot restart, on this or an older release, even if writing verdict.txt fails", async () => {
+  test("[D1] a removed node cannot restart, even if writing verdict.txt fails", async () => {
     await withTemporaryDirectory((directory) => {
       const configuration = { directory, nodeId: 2, autoJoin: "" } as Configuration;
       // As on a full disk, the name exists but the write fails.
@@ -92,7 +92,24 @@ suite("cluster/verdict-file", (test) => {
       );
 
       assert.throws(() => checkNoVerdict(configuration), /cannot start/);
-      assert.ok(existsSync(join(directory, "emptied.txt")));
+    });
+  });
+
+  test("[D1] a verdict that an earlier release stored prevents a start until it is deleted", async () => {
+    await withTemporaryDirectory((directory) => {
+      const start = (): void => checkNoVerdict({ directory, autoJoin: "" } as Configuration);
+      for (const name of ["emptied.txt", "duplicate.txt"]) {
+        writeFileSync(join(directory, name), "node 2 has lost its data\n");
+        assert.throws(start, /cannot start. node 2 has lost its data/, name);
+        rmSync(join(directory, name));
+      }
+
+      // Release 0.14.0 adds a link to its verdict, which remains after the operator deletes that file.
+      writeFileSync(join(directory, "verdict.txt"), "");
+      symlinkSync("verdict.txt", join(directory, "emptied.txt"));
+      assert.throws(start, /cannot start/);
+      rmSync(join(directory, "verdict.txt"));
+      start();
     });
   });
 });

@@ -1,5 +1,5 @@
 /** A node that was rolled back, removed or replaced stores that fact, exits, and refuses every later start. */
-import { cpSync, existsSync, readFileSync, rmSync } from "node:fs";
+import { cpSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import * as assert from "uvu/assert";
 import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
@@ -20,7 +20,6 @@ function run(cluster: PaxlockCluster, id: number): ReturnType<typeof runPaxlock>
 /** Asserts that the node refuses to start even with all peers stopped, which shows that it stored the reason. */
 async function assertFinal(cluster: PaxlockCluster, id: number, verdict: RegExp): Promise<void> {
   assert.match(readFileSync(join(cluster.directory(id), "verdict.txt"), "utf8"), verdict);
-  assert.ok(existsSync(join(cluster.directory(id), "emptied.txt")), "older releases refuse it too");
   await Promise.all(cluster.ids.map((each) => cluster.node(each).destroy()));
   const { code, stderr } = await run(cluster, id);
   assert.is(code, VERDICT_EXIT_CODE);

@@ -767,7 +767,15 @@ function refusal(self: TestNode, other: TestNode): string | null {
   if (self.lineage === null && other.lineage === null) return null;
   const identityOf = ({ id, lineage, cluster }: TestNode): Identity => ({
     ...{ node: id, clusterId: lineage?.clusterId ?? cluster, session: String(id), incarnation: "" },
-    ...{ boot: 1, initialMembers: "", groups: 1, leaseMs: 1, release: "", featureLevel: 0 },
+    ...{
+      boot: 1,
+      initialMembers: "",
+      groups: 1,
+      leaseMs: 1,
+      release: "",
+      featureLevel: FEATURE_LEVEL,
+    },
+    ...{ address: "", site: "", logEnd: 0 },
   });
   const known = {
     ...{ member: self.peers.includes(other.id), split: splitRoleOf(self.lineage, other.id) },

@@ -91,6 +91,8 @@ export class SimHandshake {
       groups: 1,
       leaseMs: 1,
       release: "sim",
+      address: "",
+      site: "",
       featureLevel,
       initialMembers: isFounder ? "1=founder" : "",
       isEmpty: this.isEmpty,

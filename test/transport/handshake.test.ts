@@ -4,7 +4,7 @@ import * as assert from "uvu/assert";
 import { crc32c } from "../../src/base/crc32c.ts";
 import type { HandshakeMessage, Identity } from "../../src/transport/handshake.ts";
 import { dials, encodeHandshake, HandshakeReader } from "../../src/transport/handshake.ts";
-import { golden } from "../support/golden.ts";
+import { golden, released } from "../support/golden.ts";
 import { suite } from "../support/suite.ts";
 
 /** Generates records with the prototype of object literals, so that they compare equal. */
@@ -23,6 +23,9 @@ const identities: fc.Arbitrary<Identity> = fc.record(
     leaseMs: fc.oneof(fc.nat(), fc.constant(0.5)),
     release: word,
     featureLevel: fc.nat(),
+    address: word,
+    site: word,
+    logEnd: fc.nat(),
   },
   PLAIN,
 );
@@ -68,13 +71,19 @@ suite("transport/handshake", (test) => {
         initialMembers: "1=a:7379,2=b:7379,3=[::1]:7379",
         groups: 8,
         leaseMs: 600,
-        release: "0.1.0",
-        featureLevel: 1,
+        release: "0.14.0",
+        featureLevel: 17,
+        isEmpty: true,
+        pinnedLevel: 16,
+        address: "a:7379",
+        site: "a 0.0.0.0:7379",
+        isServing: true,
+        logEnd: 70_000,
       },
     };
     const refusal: HandshakeMessage = { kind: "refusal", code: "cluster", reason: "wrong one" };
     for (const [name, message] of [
-      ["hello", hello],
+      ["hello-17", hello],
       ["refusal", refusal],
     ] as const) {
       const bytes = golden(`handshake-v2/${name}`, () => encodeHandshake(message, 1, 2));
@@ -83,6 +92,22 @@ suite("transport/handshake", (test) => {
       reader.push(bytes);
       assert.equal(reader.next(), { state: "message", message });
     }
+  });
+
+  test("the short hello of an old release shows its level and no rollback, and no supported release may send one", () => {
+    const bytes = Buffer.from(released("handshake-v2/hello"));
+    const reader = new HandshakeReader();
+    reader.push(bytes);
+    const read = reader.next();
+    assert.ok(read.state === "message" && read.message.kind === "hello");
+    const { release, featureLevel, logEnd } = read.message.identity;
+    assert.equal([release, featureLevel, logEnd], ["0.1.0", 1, Infinity]);
+
+    const end = bytes.length - 4;
+    bytes[end - 1] = 17;
+    bytes.writeUInt32LE(crc32c(bytes, 0, end), end);
+    reader.push(bytes);
+    assert.equal(reader.next(), { state: "garbage", problem: "a malformed handshake" });
   });
 
   test("identity fields that a later release adds to the handshake are skipped", () => {
@@ -171,7 +196,10 @@ function identity(fields: Partial<Identity>): Identity {
     groups: 1,
     leaseMs: 1,
     release: "",
-    featureLevel: 0,
+    featureLevel: 17,
+    address: "",
+    site: "",
+    logEnd: 0,
     ...fields,
   };
 }

@@ -4,7 +4,6 @@ import { connect, createServer } from "node:net";
 import * as assert from "uvu/assert";
 import { encodeHandshake, HandshakeReader } from "../../src/transport/handshake.ts";
 import type { Identity } from "../../src/transport/handshake.ts";
-import { released } from "../support/golden.ts";
 import { freePort } from "../support/ports.ts";
 import { suite } from "../support/suite.ts";
 import type { FolderStart } from "../../src/transport/admission.ts";
@@ -22,8 +21,14 @@ const GUEST: Identity = {
   groups: 8,
   leaseMs: 600,
   release: "1.2.3",
-  featureLevel: 1,
+  featureLevel: 17,
+  address: "",
+  site: "",
+  logEnd: 0,
 };
+
+const OFFLINE_UPGRADE =
+  "stop all nodes, copy their data directories, and start each with the newer release";
 
 suite("transport/refusals", (test) => {
   refused(
@@ -273,57 +278,74 @@ suite("transport/refusals", (test) => {
       hello[8] = 7;
       const answer = await exchange(one, hello);
 
-      const reason =
-        "node 2 speaks version 7 of the peer protocol, but node 1 speaks version 2; run the same release on both";
+      const reason = `node 2 speaks version 7 of the peer protocol, but node 1 speaks version 2; ${OFFLINE_UPGRADE}`;
       assert.equal(answer, { kind: "refusal", code: "version", reason });
       assert.ok(one.lines.includes(`rejected node 2 from 127.0.0.1: ${reason}`));
     });
   });
 
-  test("a node from before feature levels is told that all nodes must be stopped first", async () => {
-    const advice =
-      "speaks version 1 of the peer protocol, but node 1 speaks version 2; its release cannot run in a cluster with newer ones: stop all nodes, then start each with the new release on its data directory";
-    await withNodes([{ id: 1 }], async (nodes) => {
-      const [one] = nodes as [TestNode];
-      one.start([]);
-      const answer = await exchange(one, released("handshake-v1/hello"));
-
-      assert.equal(answer, { kind: "refusal", code: "version", reason: `node 1 ${advice}` });
-    });
-    const older = released("handshake-v1/hello");
-    const line = await lineAbout((socket) => void socket.write(older));
-    assert.ok(line.endsWith(` ${advice}`), line);
-  });
-
-  test("a release that lacks the feature level in use is rejected, and both sides log the reason", async () => {
-    await withNodes(
-      [
-        { id: 1, levelInUse: 3, identity: { featureLevel: 3 } },
-        { id: 2, identity: { featureLevel: 2, release: "1.1.0" } },
-      ],
-      async (nodes) => {
+  const LEVEL_REFUSALS: readonly (readonly [string, number, Partial<Identity>, string])[] = [
+    [
+      "a release that lacks the feature level in use",
+      18,
+      { featureLevel: 17, release: "1.1.0" },
+      "node 2 runs release 1.1.0, which supports feature levels up to 17, but the cluster uses level 18; upgrade it to the release of node 1, 1.2.3",
+    ],
+    [
+      "a release before the previous one",
+      16,
+      { featureLevel: 16, release: "0.13.0" },
+      `node 2 runs release 0.13.0, which cannot run in a cluster with release 1.2.3 of node 1; ${OFFLINE_UPGRADE}`,
+    ],
+    [
+      "a node that holds a level at which this node cannot serve",
+      16,
+      { pinnedLevel: 16, release: "0.14.0" },
+      "node 2 holds feature level 16, but release 1.2.3 of node 1 needs level 17; restart node 2 without --hold-feature-level, which lets the level rise for good, or run release 0.14.0 on node 1",
+    ],
+  ];
+  for (const [subject, levelInUse, identity, reason] of LEVEL_REFUSALS) {
+    test(`${subject} is rejected, and both sides log the reason`, async () => {
+      const options = [
+        { id: 1, levelInUse, identity: { featureLevel: 18 } },
+        { id: 2, identity },
+      ];
+      await withNodes(options, async (nodes) => {
         const [one, two] = nodes as [TestNode, TestNode];
         one.start([two.address]);
         two.start([one.address]);
-        await until("told", () => one.lines.length > 0 && two.lines.length > 0);
+        await until("told", () =>
+          nodes.every(({ lines }) => lines.some((line) => line.endsWith(reason))),
+        );
 
-        const reason =
-          "node 2 runs release 1.1.0, which supports feature levels up to 2, but the cluster uses level 3; upgrade it to the release of node 1, 1.2.3";
-        for (const node of nodes) assert.ok(node.lines.some((line) => line.endsWith(reason)));
         assert.equal([...one.events, ...two.events], []);
-      },
-    );
+      });
+    });
+  }
+
+  test("a hold is accepted if it keeps level 17, or if the cluster has already passed it", async () => {
+    for (const [levelInUse, pinnedLevel] of [
+      [9, 17],
+      [17, 16],
+    ] as const)
+      await withNodes(
+        [
+          { id: 1, levelInUse },
+          { id: 2, identity: { pinnedLevel } },
+        ],
+        linkAll,
+      );
   });
 
   test("linked nodes know each other's feature levels, also when the link is gone", async () => {
-    await withNodes([{ id: 1 }, { id: 2, identity: { featureLevel: 4 } }], async (nodes) => {
+    await withNodes([{ id: 1 }, { id: 2, identity: { featureLevel: 19 } }], async (nodes) => {
       const [one, two] = nodes as [TestNode, TestNode];
       assert.is(one.transport.featureLevelOf(2), undefined);
       await linkAll(nodes);
       await two.close();
       await until("gone", () => !one.transport.isConnected(2));
 
-      assert.is(one.transport.featureLevelOf(2), 4);
+      assert.is(one.transport.featureLevelOf(2), 19);
     });
   });
 
@@ -334,7 +356,7 @@ suite("transport/refusals", (test) => {
 
     assert.match(
       line,
-      /^node 2 at \S+ speaks version 7 of the peer protocol, but node 1 speaks version 2; run the same release on both$/,
+      /^node 2 at \S+ speaks version 7 of the peer protocol, but node 1 speaks version 2; stop all nodes, /,
     );
   });
 

@@ -2,6 +2,7 @@
 import type { NodeId } from "../../src/base/ids.ts";
 import type { PeerAddress } from "../../src/base/ports.ts";
 import { formatPeers } from "../../src/base/address.ts";
+import { LEAST_FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import type { Identity } from "../../src/transport/handshake.ts";
 import type { PeerListener } from "../../src/transport/listener.ts";
 import { listenForPeers } from "../../src/transport/listener.ts";
@@ -78,8 +79,9 @@ export class TestNode {
         groups: 8,
         leaseMs: 600,
         release: "1.2.3",
-        featureLevel: 1,
-        ...(options.announces === true ? { address, site: address } : {}),
+        featureLevel: LEAST_FEATURE_LEVEL,
+        logEnd: 0,
+        ...(options.announces === true ? { address, site: address } : { address: "", site: "" }),
         ...options.identity,
       },
       configured: options.configured ?? [],

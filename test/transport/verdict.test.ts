@@ -92,13 +92,13 @@ suite("transport/verdict", (test) => {
   });
 
   test("a node reverted to a machine snapshot is rejected as rolled back, even if its release and settings are also outdated", async () => {
-    const peer = { acquaintances: knowing(1, { logEnd: 50 }), levelInUse: 2 };
+    const peer = { acquaintances: knowing(1, { logEnd: 50 }), levelInUse: 18 };
     const identity = { boot: 2, logEnd: 49, featureLevel: 1, leaseMs: 900 };
     await withPair(identity, peer, (one) => hears(one, "2 older-state"));
   });
 
-  test("a restarted node is accepted if its log is complete, or if its release sends no log end", async () => {
-    for (const identity of [{ logEnd: 50 }, { logEnd: 51 }, {}]) {
+  test("a restarted node is accepted if its log is complete", async () => {
+    for (const identity of [{ logEnd: 50 }, { logEnd: 51 }]) {
       await withPair(
         { boot: 2, ...identity },
         { acquaintances: knowing(1, { logEnd: 50 }) },
