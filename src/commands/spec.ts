@@ -31,8 +31,8 @@ interface Definition extends CommandMetadata {
   /** Handles a call from a script, for commands that have neither `run` nor `parse`. */
   readonly script?: (args: readonly string[], db: number, level: number) => ScriptCommand;
   /**
-   * The feature level from which the command may appear in the log and in scripts, see `feature-level.ts`. Every new
-   * command needs one, because scripts on older nodes would fail with an unknown-command error.
+   * The feature level from which the command may appear in the log and in scripts, see `feature-level.ts`. A new
+   * command needs one only if it writes with `run`, or if scripts can call it.
    */
   readonly level?: number;
   /** For a command with `run`: true if the call may renew a lease, so that a tenant's RATE must not refuse it. */

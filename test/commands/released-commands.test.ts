@@ -1,11 +1,14 @@
 /** Scripts in old log entries see the command table of the release that wrote them. */
 import * as assert from "uvu/assert";
+import { SCRIPT_ARITIES } from "../../src/commands/known-to-scripts.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import { suite } from "../support/suite.ts";
 import { LAST_RELEASE } from "../upgrade/released-build.ts";
 import { textOf } from "./fakes.ts";
 import { currentCommands, isPinned, pin, pinnedCommands, SPECS } from "./released-commands.ts";
 
+/** The frozen machine runs the scripts of lower levels. */
+const FIRST_LEVEL = 17;
 const LENGTH_MAX = 8;
 const UNKNOWN = "ERR Unknown Redis command called from script";
 const WRONG_ARITY = "ERR Wrong number of args calling Redis command from script";
@@ -16,13 +19,19 @@ function answerTo(args: readonly string[], level: number): unknown {
 }
 
 /** Returns the error of a release that does not have the command. */
-function unknown(args: readonly string[], level: number, isParentKnown: boolean): string {
-  if (level === 0) return UNKNOWN;
+function unknown(args: readonly string[], isParentKnown: boolean): string {
   return `${UNKNOWN}: '${args.slice(0, isParentKnown ? 2 : 1).join(" ")}'`;
 }
 
 suite("commands/released-commands", (test) => {
-  for (let level = 0; level <= LAST_RELEASE.featureLevel; level += 1) {
+  test("scripts know every command that they can call, with its arity", () => {
+    for (const { name, arity, flags, run, parse, script } of SPECS) {
+      if ((run ?? parse ?? script) === undefined || flags.includes("noscript")) continue;
+      assert.is(SCRIPT_ARITIES.get(name), arity, name);
+    }
+  });
+
+  for (let level = FIRST_LEVEL; level <= LAST_RELEASE.featureLevel; level += 1) {
     test(`scripts of level ${level} know the commands of its release, and no newer ones`, () => {
       if (process.env["REWRITE"] === "1" && !process.env["CI"]) pin(level);
       assert.ok(isPinned(level), "pin the newly released level with REWRITE=1");
@@ -42,7 +51,7 @@ suite("commands/released-commands", (test) => {
           const answer = answerTo(args, level);
           const call = `${args.join(" ")} at level ${level}`;
           if (arity === undefined) {
-            assert.is(answer, unknown(args, level, arities.has(words[0] ?? "")), call);
+            assert.is(answer, unknown(args, arities.has(words[0] ?? "")), call);
           } else {
             const fits = arity < 0 ? length >= -arity : length === arity;
             assert.is(answer === WRONG_ARITY, !fits, call);

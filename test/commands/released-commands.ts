@@ -3,6 +3,7 @@
  * level. A row is `LEVEL NAME ARITY ACCESS`, and applies until a later row has the same name.
  */
 import { appendFileSync, readFileSync } from "node:fs";
+import { SCRIPT_ARITIES } from "../../src/commands/known-to-scripts.ts";
 import type { CommandSpec } from "../../src/commands/spec.ts";
 import { ALL } from "../../src/commands/table.ts";
 
@@ -30,14 +31,15 @@ export function pinnedCommands(level: number): Commands {
   return Object.fromEntries(rows.map(([, name = "", ...rest]) => [name, rest.join(" ")]));
 }
 
-/** Returns the commands that this checkout has at `level`. */
+/** Returns the commands that the scripts of this checkout know at `level`. */
 export function currentCommands(level: number): Commands {
   return Object.fromEntries(
-    SPECS.filter((spec) => (spec.level ?? 0) <= level).map(({ name, arity, arityBelow, flags }) => {
-      const isOlder = arityBelow !== undefined && level < arityBelow.level;
-      const access = (["noscript", "write"] as const).find((flag) => flags.includes(flag));
-      return [name, `${isOlder ? arityBelow.arity : arity} ${access ?? "read"}`];
-    }),
+    SPECS.filter((spec) => SCRIPT_ARITIES.has(spec.name) && (spec.level ?? 0) <= level).map(
+      ({ name, flags }) => {
+        const access = (["noscript", "write"] as const).find((flag) => flags.includes(flag));
+        return [name, `${SCRIPT_ARITIES.get(name)} ${access ?? "read"}`];
+      },
+    ),
   );
 }
 
