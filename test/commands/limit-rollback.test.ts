@@ -94,7 +94,7 @@ suite("commands/limit-rollback", (test) => {
         machine.apply({ ...entry, stateBytesMax: 300 }, machine.appliedIndex + 1),
       );
     };
-    assert.match(aboveLimit("x".repeat(500)), "OOM");
+    assert.match(aboveLimit("x".repeat(500_000)), "OOM");
     assert.match(aboveLimit("1"), "OK");
   });
 

@@ -58,8 +58,8 @@ suite(
       const compiled = await luaModule;
       // Fill the whole memory with 0xa5 before each restore.
       const dirtied: LuaModule = {
-        instantiate: (makeLibrary, isMetered) => {
-          const instance = compiled.instantiate(makeLibrary, isMetered);
+        instantiate: (makeLibrary) => {
+          const instance = compiled.instantiate(makeLibrary);
           const garbage = "\xa5".repeat(16 * 1024 * 1024);
           const restore = instance.restore.bind(instance);
           return Object.assign(instance, {

@@ -4,14 +4,18 @@ import * as assert from "uvu/assert";
 import { OPERATION_STEPS_MAX } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
-import { execRefused, PATTERN_TOO_SLOW, tooManySteps } from "../../src/machine/error-replies.ts";
+import {
+  namingStepLimit,
+  PATTERN_TOO_SLOW,
+  tooManySteps,
+} from "../../src/machine/error-replies.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { localEntry } from "../machine/machine-fixture.ts";
 import { suite } from "../support/suite.ts";
 import { newEngine, ScriptNode, shaOf } from "./script-fixture.ts";
 
-const TOO_MANY_STEPS = tooManySteps(OPERATION_STEPS_MAX);
+const TOO_MANY_STEPS = namingStepLimit(tooManySteps(OPERATION_STEPS_MAX), OPERATION_STEPS_MAX);
 
 function script(body: string): Operation {
   return { kind: "eval", db: 0, sha: shaOf(body), body, keys: [], args: [], readOnly: false };
@@ -118,7 +122,10 @@ suite(
     }
 
     test("the scripts of a transaction share the limit", async () => {
-      assert.equal(await run(TRANSACTION), [execRefused(TOO_MANY_STEPS), 0]);
+      const [reply, written] = await run(TRANSACTION);
+
+      assert.match(JSON.stringify(reply), /EXECABORT.* steps.*PAXOS.STEPLIMIT/);
+      assert.is(written, 0);
     });
   },
   { timeoutMs: 60_000 },

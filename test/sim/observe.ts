@@ -9,7 +9,6 @@ import type { Entry } from "../../src/machine/entry.ts";
 import { NO_ORIGINS } from "../../src/machine/entry.ts";
 import type { EventDemand, EventKind, GroupEvent } from "../../src/machine/events.ts";
 import { demandFor, EVENT_KINDS } from "../../src/machine/events.ts";
-import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { upgrade } from "../../src/machine/legacy/json-commands.ts";
 import type { BuiltEvents } from "./checkers/checker.ts";
 import type { LockOutcome } from "../support/events.ts";
@@ -67,7 +66,7 @@ const NOT_EXECUTED = /^UNKNOWN .*not executed now/;
 
 /** Returns the operation without its guard, or a no-op if the reply shows that it did not run. */
 function asExecuted(logged: Operation, reply: Reply = null): Operation {
-  const operation = upgrade(logged, FEATURE_LEVEL);
+  const operation = upgrade(logged);
   // The group attaches the session even though it replies "moved".
   if (operation.kind === "lock-session-attach" && isMoved(reply)) return operation;
   if (isError(reply) && (isMoved(reply) || NOT_EXECUTED.test(reply.text))) return NO_OP;

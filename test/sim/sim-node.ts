@@ -295,8 +295,7 @@ export class SimNode {
           if (event.kind === "statistics-failed") throw new Error(event.stack);
           this.#witness.event(event);
         },
-        compiles: (sha, body) =>
-          this.#machineParts().scripts.compile(sha, body, FEATURE_LEVEL) === null,
+        compiles: (sha, body) => this.#machineParts().scripts.compile(sha, body) === null,
         ...frontEnd?.coreOptions,
       });
       const plans = new LockPlans({ core });

@@ -126,11 +126,13 @@ suite("wire/receipt formats", (test) => {
     const reply = applyNamed(from, later, increment("n", 2n ** 60n));
     from.leave(to);
     const packet = from.machine.inspect.document("packet");
-    const bytes = golden("receipts-v1/packet", () => Buffer.from(packet, "latin1"));
+    const bytes = golden("receipts-v2/packet", () => Buffer.from(packet, "latin1"));
 
     assert.is(Buffer.from(bytes).toString("latin1"), packet);
-    to.wallMs = from.wallMs;
-    to.enter(from, packet);
-    assert.is(applyNamed(to, resent(later), increment("n", 2n ** 60n)), reply);
+    for (const stored of [bytes, released("receipts-v1/packet")]) {
+      const target = Object.assign(new Group(1, LEVEL), { wallMs: from.wallMs });
+      target.enter(from, Buffer.from(stored).toString("latin1"));
+      assert.is(applyNamed(target, resent(later), increment("n", 2n ** 60n)), reply);
+    }
   });
 });
