@@ -83,6 +83,45 @@ suite("replica/read-order", (test) => {
     assert.match(textOf(world.answered(read)), READ_LOST);
   });
 
+  for (const when of ["before", "after"])
+    test(`the late first copy of a read does not show a write that followed it ${when} a change of leader`, () => {
+      const { world, leader, follower } = begin();
+      const other = present(
+        world.nodes.find((node) => node !== leader && node !== follower),
+        "three",
+      );
+      const handOver = (from: TestNode, to: TestNode): void => {
+        assert.equal(world.answered(from.admin("PAXOS.HANDOVER", "0", String(to.id))), OK);
+      };
+      const { peerRequests } = leader.group(0);
+      const { forwards } = follower.group(0);
+      const late: (() => void)[] = [];
+      peerRequests.received = (...message) =>
+        void late.push(() => peerRequests.received(...message));
+      forwards.received = () => undefined;
+      const send = connect(follower);
+      const read = send(get("k"));
+      let write = when === "before" ? send(set("k", "new")) : null;
+      world.pass(5);
+
+      handOver(leader, other);
+      world.pass(200);
+      write ??= send(set("k", "new"));
+      // The follower does not learn of the second change before the reply arrives.
+      forwards.setLeader = () => undefined;
+      world.until("the write has run", () => world.answered(other.read(0, get("k"))) === "new");
+      handOver(other, leader);
+      world.pass(50);
+      Reflect.deleteProperty(peerRequests, "received");
+      Reflect.deleteProperty(forwards, "received");
+      late[0]?.();
+      world.pass(50);
+      Reflect.deleteProperty(forwards, "setLeader");
+
+      assert.match(textOf(world.answered(read)), READ_LOST);
+      assert.equal(world.answered(write), OK);
+    });
+
   test("a read that is resent to a new leader, local or remote, does not show a later write", () => {
     for (const isOwn of [true, false]) {
       const { world, leader, follower } = begin();
