@@ -48,7 +48,9 @@ export function inStreamOrder(
 ): Operation {
   const name = context?.name;
   if (name?.isResent !== true || !isValidName(name)) return operation;
-  if (needsGuard(operation) || operationKeys(operation).length === 0) return operation;
+  const mayHaveScript = operation.kind === "eval" || operation.kind === "transaction";
+  const hasKeys = mayHaveScript || operationKeys(operation).length > 0;
+  if (needsGuard(operation) || !hasKeys) return operation;
   const { user, stream, offset, stamp } = name;
   return { kind: "resent-read", user, stream, offset, stamp, operation };
 }

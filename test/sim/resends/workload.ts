@@ -30,20 +30,13 @@ export type Inspect = (operation: Operation) => Reply;
 /** A string to which each write appends its own token. */
 class Log {
   readonly key: string;
-  /**
-   * False if scripts write it without declaring it, which receipts do not order.
-   *
-   * Allowed by failover.md: "A resent command can run after a later write of its pipeline to a script's undeclared key."
-   */
-  readonly isOrdered: boolean;
   /** By token. `lengthOf` finds the new length of the string in a result. */
   readonly writes = new Map<string, { command: Command; lengthOf: (result: Reply) => Reply }>();
   /** `after` has the writes that had succeeded when the read was sent. */
   readonly reads: { readonly command: Command; readonly after: readonly string[] }[] = [];
 
-  constructor(key: string, isOrdered: boolean) {
+  constructor(key: string) {
     this.key = key;
-    this.isOrdered = isOrdered;
   }
 }
 
@@ -62,7 +55,7 @@ export class Workload {
     this.#leaseMs = leaseMs;
     this.#random = random;
     this.#prefix = `stream${id}`;
-    const log = (name: string): Log => new Log(`${this.#prefix}:${name}`, name !== "undeclared");
+    const log = (name: string): Log => new Log(`${this.#prefix}:${name}`);
     this.#logs = [log("left"), log("right"), log("undeclared")];
   }
 
@@ -79,7 +72,7 @@ export class Workload {
   next(): readonly Command[] {
     const first = this.commands.length;
     const [left, right, undeclared] = this.#logs;
-    const log = this.#random.pick([left, right]);
+    const log = this.#random.pick([left, right, undeclared]);
     this.#random.pick([
       ...Array.from({ length: 3 }, () => () => this.#append(log)),
       () => this.#appendByScript(log, [log.key]),
@@ -225,7 +218,7 @@ export class Workload {
   }
 }
 
-function checkWrites({ key, writes, isOrdered }: Log, tokens: readonly string[]): void {
+function checkWrites({ key, writes }: Log, tokens: readonly string[]): void {
   const lengths = new Map<string, number>();
   let [length, offset] = [0, 0];
   for (const token of tokens) {
@@ -234,7 +227,7 @@ function checkWrites({ key, writes, isOrdered }: Log, tokens: readonly string[])
     const command = writes.get(token)?.command;
     // A command with an unknown outcome may take effect at any later time.
     // Allowed by guarantees.md: "The command may have run, or may run later."
-    if (!isOrdered || command?.outcome !== "done") continue;
+    if (command?.outcome !== "done") continue;
     if (command.offset < offset) fail(IN_ORDER, `it ran after a later write to ${key}`, command);
     offset = command.offset;
   }
