@@ -8,7 +8,7 @@ import { assert } from "../base/assert.ts";
 import { namespaceOf } from "../base/key-slots.ts";
 import { FIRST_TENANT_DATABASE, TENANTS_DATABASE, TENANTS_MAX } from "../base/limits.ts";
 import type { Keyspace } from "./keyspace/keyspace.ts";
-import { endWaitUngranted } from "./locks/end-wait-ungranted.ts";
+import { cancelWait } from "./locks/end-wait-ungranted.ts";
 import type { Lock, Waiter } from "./locks/lock-records.ts";
 import { NO_OPTIONS } from "./locks/lock-records.ts";
 import { isTenantDatabase } from "./namespace.ts";
@@ -92,7 +92,7 @@ export function clearDatabase(keyspace: Keyspace, db: number): void {
       if (waiter.lock.db === db) waiters.push(waiter);
       return true;
     });
-    for (const waiter of waiters) endWaitUngranted(keyspace, waiter, null, "cancelled");
+    for (const waiter of waiters) cancelWait(keyspace, waiter);
   }
   const records: Lock[] = [];
   locks.records.of(db).visitAfter(0, (lock) => {

@@ -35,6 +35,12 @@ function midEntryReply({ operation, reply }: PlacedRead): Reply {
   return isWatch ? withPreviousVersion(reply) : reply;
 }
 
+const MAY_RUN_SCRIPT: ReadonlySet<Operation["kind"]> = new Set([
+  "eval",
+  "transaction",
+  "resent-read",
+]);
+
 type ReadMethod = "read" | "trialRead";
 
 export class LeaderReads {
@@ -189,6 +195,8 @@ export class LeaderReads {
     if (
       batch === null ||
       batch.closedToReads ||
+      // A script may reach its LOCK.CHECK only in the state after the batch.
+      (MAY_RUN_SCRIPT.has(operation.kind) && this.#proposals.endsSessions) ||
       this.#readIfAffordable(operation, "trialRead") === undefined ||
       this.#needsEntry
     ) {
@@ -235,12 +243,12 @@ export class LeaderReads {
    * True if the last read found a key whose TTL has run out. Such a read waits for an entry that deletes the key, so that
    * the key cannot reappear under the next leader. While no entry can be stored, reads still return the key.
    *
-   * [L19] A check of a bound hold also follows any pending end of a session, whose grace period counts from the entry's
+   * [L19] Every LOCK.CHECK also follows any pending end of a session, whose grace period counts from the entry's
    * timestamp and not from its commit.
    */
   get #needsEntry(): boolean {
     const { machine } = this.#group;
-    if (machine.sawBoundHold && this.#proposals.endsSessions) return true;
+    if (machine.checkedHold && this.#proposals.endsSessions) return true;
     return machine.sawDue && this.#group.diskRefusal === null;
   }
 }

@@ -120,6 +120,21 @@ suite("router/bound-grant", (test) => {
     assert.is(textOf(check(world, leader, answer.told)), HOLD_ENDING.text);
   });
 
+  test("[L19] LOCK.CHECK follows the end of a session to which an uncommitted entry binds the hold", () => {
+    const { world, leader, client } = start();
+    const answer = client.ask(acquire("0k", "first"));
+    world.answered(answer);
+    for (const { disk } of world.nodes) disk.ms = GRACE_MS / 2;
+    const { node, boot } = { node: client.node.id, boot: client.node.core.boot };
+
+    client.ask(acquire("0k", "first", BOUND));
+    world.pass(10);
+    leader.write(0, { kind: "lock-node-lost", node, boot, graceMs: GRACE_MS });
+    world.pass(10);
+
+    assert.is(textOf(check(world, leader, answer.told)), HOLD_ENDING.text);
+  });
+
   test("[L19] LOCK.RENEW fails while the session is disconnected, from the feature level on", () => {
     for (const [options, expected] of [
       [{}, /^TRYAGAIN the lock is bound/],

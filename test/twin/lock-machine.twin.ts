@@ -10,6 +10,7 @@
 import { LOCK_TOGETHER_MARGIN_MS, LOCK_TOGETHER_MAX } from "../../src/base/limits.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
 import type { Entry } from "../../src/machine/entry.ts";
+import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { Acquisition, LockMode } from "../../src/machine/locks/lock-operation.ts";
 import { isNxRequest } from "../../src/machine/locks/polling/nx-request.ts";
 import type { Operation } from "../../src/machine/operation.ts";
@@ -204,7 +205,7 @@ export class LockMachineTwin {
   #endSession(session: TwinSession): void {
     const { waiters, keys } = this.#store.state;
     for (const waiter of waiters.filter((one) => this.#belongs(one, session.id))) {
-      this.#dismiss(waiter, { kind: "anything" }, "cancelled");
+      this.#cancel(waiter);
     }
     const isIts = (one: TwinHolder): boolean => one.bound && one.session === session.id;
     for (const { holders } of keys) {
@@ -572,6 +573,14 @@ export class LockMachineTwin {
     this.#answer(waiter, reply);
   }
 
+  /** Only a timeout gives a blocked client nil. */
+  #cancel(waiter: TwinWaiter): void {
+    const isBlocked = !waiter.async && !isNxRequest(waiter.claim);
+    const isEarly = waiter.poller === undefined && this.#store.nowMs <= waiter.deadlineMs;
+    const hasError = isBlocked && isEarly && this.#level >= FEATURES.cancelledWaits;
+    this.#dismiss(waiter, hasError ? { kind: "refusal", code: "TRYAGAIN" } : null, "cancelled");
+  }
+
   // --- numbered requests ---
 
   #inOrder(operation: Numberable): Expected {
@@ -585,7 +594,7 @@ export class LockMachineTwin {
     );
     const endOlder = (): void => {
       for (const one of older) {
-        if (this.#store.state.waiters.includes(one)) this.#dismiss(one, null, "cancelled");
+        if (this.#store.state.waiters.includes(one)) this.#cancel(one);
       }
     };
     if (operation.kind === "lock-release") {
@@ -833,7 +842,7 @@ export class LockMachineTwin {
     );
     if (free) {
       for (const one of this.#scripted ? [] : replaced) {
-        this.#dismiss(one, { kind: "anything" }, "cancelled");
+        this.#cancel(one);
       }
       this.#noteLimit(claim, keys);
       if (claim.bind || asked.provisional) this.#meet(claim);
@@ -872,7 +881,7 @@ export class LockMachineTwin {
     }
     if (old === undefined && !this.#makeRoom(db, keys)) return QUEUE_FULL;
     this.#noteLimit(claim, keys);
-    for (const one of replaced) this.#dismiss(one, { kind: "anything" }, "cancelled");
+    for (const one of replaced) this.#cancel(one);
     this.#store.state.waiterIds += 1;
     const id = this.#store.state.waiterIds;
     const waiter: TwinWaiter = {
@@ -1104,7 +1113,7 @@ export class LockMachineTwin {
       );
       if (told !== undefined && !isRepeat) told.request = 0;
     } else if (kind === "lock-cancel" && ticket.state === "pending" && waiter !== undefined) {
-      this.#dismiss(waiter, { kind: "anything" }, "cancelled");
+      this.#cancel(waiter);
     } else if (kind === "lock-cancel" && ticket.state === "granted") {
       if (key !== undefined && holder !== undefined) this.#store.endRight(key, holder, "released");
       this.#store.endTicket(id, "cancelled");
@@ -1167,7 +1176,7 @@ export class LockMachineTwin {
         one !== waiter && one.place === waiter?.place && one.claim.owner === waiter.claim.owner,
     );
     const found = this.run(asked);
-    for (const one of beside) this.#dismiss(one, null, "cancelled");
+    for (const one of beside) this.#cancel(one);
     this.#settle();
     this.#forget();
     return found;

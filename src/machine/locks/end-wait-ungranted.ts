@@ -1,9 +1,12 @@
 /** Ends a wait without a grant, for example after a timeout, a cancellation or a deadlock. */
 import type { Reply } from "../../base/reply.ts";
+import { WAIT_CANCELLED } from "../error-replies.ts";
 import type { DenialKind } from "../events.ts";
+import { FEATURES } from "../feature-level.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { TicketState, Waiter } from "./lock-records.ts";
 import { ElementQueue, Place } from "./lock-records.ts";
+import { isNxRequest } from "./polling/nx-request.ts";
 
 /**
  * True if the waiter wants to upgrade a shared lock to an exclusive one, and its owner still holds the shared
@@ -27,9 +30,21 @@ export function endWaitUngranted(
   const { elements, notifier } = keyspace.locks;
   removeWaiter(keyspace, waiter, state);
   if (waiter.lock instanceof ElementQueue) elements.storeReply(waiter, reply, 0);
-  notifier.denied(denialKind(state, reply), waiter, reply);
+  const rejection = reply === WAIT_CANCELLED ? null : reply;
+  notifier.denied(denialKind(state, rejection), waiter, rejection);
   const hasRequest = !(waiter instanceof Place) || waiter.polling.phase === "blocked";
   if (hasRequest) notifier.waitEnded(waiter, reply);
+}
+
+/**
+ * Ends a wait that has been replaced, or has lost its session. A blocked client gets an error, because nil would say that
+ * its time has run out. The nil of a polling client only says that the lock was taken.
+ */
+export function cancelWait(keyspace: Keyspace, waiter: Waiter): void {
+  const isBlocked = !waiter.async && !(waiter instanceof Place) && !isNxRequest(waiter);
+  const isEarly = isBlocked && keyspace.nowMs <= waiter.deadlineMs;
+  const hasError = isEarly && keyspace.level >= FEATURES.cancelledWaits;
+  endWaitUngranted(keyspace, waiter, hasError ? WAIT_CANCELLED : null, "cancelled");
 }
 
 function denialKind(state: TicketState, reply: Reply): DenialKind {

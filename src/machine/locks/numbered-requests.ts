@@ -8,7 +8,7 @@ import { isError } from "../../base/reply.ts";
 import { staleRequest } from "../error-replies.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { acquire, acquireAll } from "./acquire.ts";
-import { endWaitUngranted } from "./end-wait-ungranted.ts";
+import { cancelWait } from "./end-wait-ungranted.ts";
 import { findGrant, recordGrant } from "./grant.ts";
 import type {
   LockAcquireAllOperation,
@@ -130,7 +130,7 @@ function checkMemory(
 /** Ends the acquisition's queued request. Returns false if there is none. */
 function endWait(keyspace: Keyspace, record: SequenceRecord): boolean {
   const waiter = keyspace.locks.sequences.waiterOf(record);
-  if (waiter !== null) endWaitUngranted(keyspace, waiter, null, "cancelled");
+  if (waiter !== null) cancelWait(keyspace, waiter);
   return waiter !== null;
 }
 

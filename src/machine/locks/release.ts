@@ -12,7 +12,7 @@ import { confirmIfProvisional } from "../legacy/confirm.ts";
 import type { Operation, OperationOf } from "../operation.ts";
 import type { CollectionHold } from "./libraries/collection-hold.ts";
 import { holdsInOrder } from "./libraries/collection-hold.ts";
-import { endWaitUngranted } from "./end-wait-ungranted.ts";
+import { cancelWait } from "./end-wait-ungranted.ts";
 import { grantOfRequest } from "./find-request.ts";
 import { formatToken } from "./format-token.ts";
 import type { Grant } from "./grant.ts";
@@ -78,7 +78,7 @@ export function renew(keyspace: Keyspace, operation: LockRenewOperation): Reply 
   if (exceedsMaxTtl(lock, ttlMs)) return leaseTooLong(ttlMs, lock?.options.maxTtlMs ?? 0);
   const error = checkTenantLease(keyspace, operation);
   if (error !== null) return error;
-  if (isHoldEnding(keyspace, holder)) return HOLD_ENDING;
+  if (isHoldEnding(holder)) return HOLD_ENDING;
   const wanted = keyspace.locks.leaseEnd(lock, ttlMs);
   const before = deadlineOfGrant(grant);
   // With several reentrant holds, a renewal must not shorten the lease that the others rely on.
@@ -258,7 +258,7 @@ export function giveUp(keyspace: Keyspace, operation: OperationOf<"lock-give-up"
     .filter((one) => one !== waiter && one.place === waiter?.place)
     .sort((a, b) => a.row - b.row);
   const found = withdraw(keyspace, operation);
-  for (const one of together) endWaitUngranted(keyspace, one, null, "cancelled");
+  for (const one of together) cancelWait(keyspace, one);
   return found;
 }
 

@@ -22,8 +22,8 @@ export class SessionTable {
   readonly #ledger: LockLedger;
   readonly rows = new RowList<Session>();
   readonly lost: LostSessions;
-  /** Set by a read whose reply depends on whether a bound hold's session is connected. It is not replicated. */
-  sawBoundHold = false;
+  /** Set by LOCK.CHECK, whatever it finds, because an entry that is not applied yet may grant or bind the hold. It is not replicated. */
+  checkedHold = false;
   /** By node, how many of its connected sessions slot moves have brought. It is not replicated, and only ever compared. */
   readonly arrivals = new Map<NodeId, number>();
   readonly #byId = new KeyMap<Session>();

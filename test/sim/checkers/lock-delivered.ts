@@ -65,8 +65,8 @@ export class LockDelivered implements Checker {
     const { ask, outcome, reply, node, interrupted } = call;
     // A missing reply means that the connection broke, so the grant could not be delivered.
     if (ask.kind !== "lock-wait" || interrupted || reply === null || outcome === "answered") return;
-    // Allowed by locks.md: "If a grant reaches the node so late that it may have ended, the call returns TRYAGAIN or
-    // nil, and the owner holds nothing."
+    // Allowed by locks.md: "If a grant reaches the node so late that it may have ended, the call returns TRYAGAIN or,
+    // after its time, nil, and the owner holds nothing."
     if (reply === WAIT_DOUBTFUL) return;
     const { owner } = ask.operation;
     const keys = ask.operation.kind === "lock-acquire" ? [ask.operation.key] : ask.operation.keys;
