@@ -13,6 +13,7 @@ import fc from "fast-check";
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { edgesOf } from "../../src/commands/lock/lock-deadlocks.ts";
+import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import type { Entry } from "../../src/machine/entry.ts";
 import type { LockEvent } from "../../src/machine/events.ts";
 import type { LockEdge } from "../../src/machine/locks/lock-views.ts";
@@ -209,7 +210,7 @@ class Run {
     this.#log.push({ index: this.#index, entry });
     totals.operations += operations.length;
 
-    const expected = this.#twin.apply({ ...clock, operations: asked });
+    const expected = this.#twin.apply({ ...clock, level: FEATURE_LEVEL, operations: asked });
     const actual = this.#steady.apply(entry, this.#index);
     const outcomes = outcomesOf(this.#steady);
     const events = lockEventsOf(this.#steady);

@@ -89,7 +89,9 @@ export class LockMachineTwin {
     return this.#store.events.splice(0);
   }
 
-  apply(entry: Pick<Entry, "nowMs" | "wallMs" | "operations">): Expected[] {
+  apply(
+    entry: Pick<Entry, "nowMs" | "wallMs" | "operations"> & { readonly level?: number },
+  ): Expected[] {
     this.begin(entry);
     return entry.operations.map((operation) => this.run(operation));
   }

@@ -1,5 +1,6 @@
 /** A test rig for the lock machine: operation builders with defaults, and text summaries of the results. */
 import type { Reply } from "../../../src/base/reply.ts";
+import { WAIT_CANCELLED } from "../../../src/machine/error-replies.ts";
 import type { RequestState } from "../../../src/machine/locks/find-request.ts";
 import { lookUpOperation, requestStates } from "../../../src/machine/locks/find-request.ts";
 import type { LockEvent } from "../../../src/machine/events.ts";
@@ -151,7 +152,8 @@ export class LockRig extends Rig {
   /** Returns the replies to waiters since the last call, each labelled with its session. */
   answers(): string[] {
     const told = this.outcomes.map(({ session, reply, ticket }) => {
-      const text = Array.isArray(reply) ? "granted" : textOf(reply);
+      const ungranted = reply === WAIT_CANCELLED ? "cancelled" : textOf(reply);
+      const text = Array.isArray(reply) ? "granted" : ungranted;
       return `${ticket === 0 ? session : "ticket"}: ${text}`;
     });
     this.outcomes = [];

@@ -120,7 +120,7 @@ suite("machine/locks/numbered", (test) => {
     rig.acquire("k", "b", WAIT);
 
     rig.acquire("k", "a", { ...WAIT, session: "second", ...seq("x", 2) });
-    assert.equal([rig.who("k"), rig.answers()], ["holder < a b", ["first: null"]]);
+    assert.equal([rig.who("k"), rig.answers()], ["holder < a b", ["first: cancelled"]]);
     rig.release("k", "holder");
 
     assert.is(rig.apply(release("x", 3)), 1);

@@ -146,7 +146,7 @@ suite("machine/locks/queue", (test) => {
     assert.equal(rig.acquire("k", "c", SHARED), ["2", 1_000, 1]);
   });
 
-  test("a reconnected owner keeps its queue position, and its old request gets nil [L4]", () => {
+  test("a reconnected owner keeps its queue position, and its old request gets an error [L4]", () => {
     const rig = new LockRig();
     rig.acquire("k", "a");
     rig.acquire("k", "b", { waitMs: 50 });
@@ -156,7 +156,7 @@ suite("machine/locks/queue", (test) => {
     rig.acquire("k", "b", { waitMs: 90, session: "anew" });
 
     assert.is(rig.who("k"), "a < b c");
-    assert.equal(rig.answers(), ["of b: null"]);
+    assert.equal(rig.answers(), ["of b: cancelled"]);
     rig.after(51).release("k", "a");
     assert.equal(rig.answers(), ["anew: granted"]);
   });
@@ -210,7 +210,7 @@ suite("machine/locks/queue", (test) => {
     rig.acquire("k", "c", WAIT);
     rig.acquire("k", "b", { waitMs: 1, session: "anew" });
 
-    assert.equal([rig.who("k"), rig.answers()], ["a < b c", ["of b: null"]]);
+    assert.equal([rig.who("k"), rig.answers()], ["a < b c", ["of b: cancelled"]]);
     rig.pass(2).apply();
     assert.equal([rig.who("k"), rig.answers()], ["a < c", ["anew: null"]]);
   });
@@ -222,7 +222,7 @@ suite("machine/locks/queue", (test) => {
       rig.acquire("k", "b", { ...WAIT, session: `s${number}` });
     }
     assert.is(rig.who("k"), `a <${" b".repeat(16)}`);
-    assert.equal(rig.answers(), ["s1: null", "s2: null"]);
+    assert.equal(rig.answers(), ["s1: cancelled", "s2: cancelled"]);
   });
 
   test("an owner may wait to read and to write at once", () => {
@@ -338,7 +338,7 @@ suite("machine/locks/queue", (test) => {
 
     assert.is(rig.apply(giveUpOperation({ ...live, kind: "lock-withdraw" })), 1);
     assert.is(rig.who("k"), "x < b");
-    assert.equal(rig.answers(), ["silent: null"]);
+    assert.equal(rig.answers(), ["silent: cancelled"]);
 
     // Closing a connection removes only that connection's waiter.
     rig.apply(silent);

@@ -48,7 +48,7 @@ suite("machine/locks/sessions", (test) => {
 
     assert.equal([rig.who("bound"), rig.who("read"), rig.who("leased")], [" < ", " < ", "a < "]);
     assert.equal(rig.news(), ["lost a", "lost a"]);
-    assert.equal(rig.answers(), ["s: null"]);
+    assert.equal(rig.answers(), ["s: cancelled"]);
     assert.is(rig.apply(ending("s", 5)), 0, "it is forgotten");
   });
 
@@ -69,7 +69,7 @@ suite("machine/locks/sessions", (test) => {
         assert.equal(rig.answers(), ["s: granted"]);
       } else if (back === "asks") {
         rig.acquire("k", "a", { ...reentrant, session: "t" });
-        assert.equal(rig.answers(), ["s: null"]);
+        assert.equal(rig.answers(), ["s: cancelled"]);
       } else if (back === "asks once") {
         const reply = rig.acquire("k", "a", { ...reentrant, waitMs: 0, session: "t" });
         assert.equal(reply, ["2", 1_000, 1]);
