@@ -59,5 +59,5 @@ export function leaseAdvice({ warning, late, expired, nearExpiry }: PatternStats
 export function missingNodesWarning({ missingNodes }: LockStats): string | null {
   if (missingNodes.length === 0) return null;
   const nodes = `${missingNodes.length === 1 ? "node" : "nodes"} ${missingNodes.join(", ")}`;
-  return `the counts of ${nodes} are missing; a node reports none if it is down, has --lock-stats no or runs a version before 0.14.0`;
+  return `the counts of ${nodes} are missing; a node reports none if it is down or has --lock-stats no`;
 }

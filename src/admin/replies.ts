@@ -146,7 +146,7 @@ export const VERIFY_STEP = record({ cursor: integer, index: integer });
 
 /** The reply to PAXOS.IDENTITY. */
 export const IDENTITY = record({
-  /** Empty below feature level 17. */
+  /** Empty until every initial member has started once. */
   identity: required(text),
   name: text,
   /** The identities of the clusters from which restores and splits have led to this one. */

@@ -48,7 +48,7 @@ export interface ClientPorts {
   readonly ports: ReadonlyMap<string, number>;
 }
 
-/** The host and the ports share one map. Older releases omit it. */
+/** The host and the ports share one map. */
 const CLIENT_PORTS: Codec<ClientPorts> = {
   encode: ({ host, ports }) => ({ kind: "map", entries: [["host", host], ...ports] }),
   decode: (reply) => ({
@@ -65,12 +65,12 @@ const MEMBER_NODE = record({
   connected: flag,
   /** True if the member votes in group 0. With placement, most nodes are permanent learners there. */
   voter: flag,
-  /** The highest feature level that the member supports; 0 without a link, and in replies of version 0.1.0. */
+  /** The highest feature level that the member supports; 0 without a link. */
   featureLevel: integer,
   zone: optional(text),
   /** The lower feature level at which the member keeps the cluster until an upgrade is confirmed. */
   pinnedLevel: named("held-level", optional(integer)),
-  /** Why there is no link. Absent while there is one, and in replies of versions before 0.5.0. */
+  /** Why there is no link. Absent while there is one. */
   problem: inline({ rejected: required(flag), code: named("rejection-code", text), reason: text }),
   /** How long there has been no link. It is at most the uptime of the reporting node. */
   downMs: optional(integer),
@@ -114,7 +114,7 @@ const GROUP = record({
   refusesWrites: flag,
   /** By ascending node id. */
   members: required(list(GROUP_MEMBER)),
-  /** The feature level in use, as far as the node has applied the log; 0 in replies of version 0.1.0. */
+  /** The feature level in use, as far as the node has applied the log. */
   featureLevel: integer,
   /** The nodes that should vote in the group, according to the cluster map. */
   hosts: optional(list(integer)),
@@ -124,7 +124,7 @@ const GROUP = record({
   handedOver: marker,
   /** Absent unless the node's replica differs from another member's. */
   divergence: optional(DIVERGENCE),
-  /** Set by a leader that a majority has recently confirmed, once history has been switched on. Older releases omit it. */
+  /** Set by a leader that a majority has recently confirmed, once history has been switched on. */
   historyMarks: optional(
     list(record({ stream: text, sequence: required(integer), untilMs: optional(integer) })),
   ),
@@ -152,7 +152,7 @@ const CERTIFICATE: Codec<CertificateStatus> = record({
 const SINK_ERROR = record({ sink: text, error: text });
 
 const HISTORY_LOSS = record({
-  /** The group or node that keeps the count. All replicas of a group report it. */
+  /** The group that keeps the count. All of its replicas report it. */
   source: text,
   sink: text,
   events: integer,
@@ -231,7 +231,7 @@ const STATUS = record({
   certificates: optional(list(CERTIFICATE)),
   /** The history sinks whose last use by this node failed. Absent if there are none. */
   sinkErrors: optional(list(SINK_ERROR)),
-  /** Absent while history is off, and in replies of versions before 0.7.0. */
+  /** Absent while history is off. */
   history: optional(HISTORY),
   /** Absent unless the node is saturated and receives nearly all client commands. */
   saturation: optional(SATURATION),
@@ -239,8 +239,8 @@ const STATUS = record({
   slowScript: optional(SLOW_SCRIPT),
   /** The master that the node's Sentinel port names, or 0. Absent without that port. */
   sentinelMaster: optional(integer),
-  /** The options that should be equal on all nodes. Absent in replies of versions before 0.11.0. */
-  options: optional(list(record({ name: text, value: text }))),
+  /** The options that should be equal on all nodes. */
+  options: list(record({ name: text, value: text })),
 });
 
 export function statusReply(status: NodeStatus): Reply {

@@ -53,7 +53,7 @@ export class AdminServices {
     this.#ask = ask;
     this.#stopPermit = new StopPermit(context, ask);
     this.#members = new MemberCommands(context, parts.leadership, parts.drains);
-    this.#backups = new Backups(context, parts.levels, ask);
+    this.#backups = new Backups(context, ask);
   }
 
   tick(): void {

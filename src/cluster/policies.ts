@@ -43,19 +43,19 @@ export class Policies {
     this.placement = new PlacementPolicy(context);
     this.balancer = new Balancer(context);
     this.drains = new Drains(context, this.balancer);
-    this.preference = new PreferencePolicy(context, this.levels);
+    this.preference = new PreferencePolicy(context);
     this.leadership = new LeadershipPolicy(context);
     this.#all = [
       new TokenPolicy(context),
       this.levels,
       this.abandon,
-      new RosterPolicy(context, this.levels),
+      new RosterPolicy(context),
       this.placement,
       new SplitPolicy(context),
       this.balancer,
       this.drains,
       new CounterMarks(context, ask),
-      new RestoreGate(context, this.levels),
+      new RestoreGate(context),
       new QuotaPolicy(context),
       new FastestMajority(context),
       new MembershipPolicy(context, this.leadership),

@@ -18,7 +18,7 @@ export interface ClientReport extends Appointment {
   readonly state: ServiceState;
   /** True if the sender is about to remove the receiver from the cluster. */
   readonly requestsEvacuation: boolean;
-  /** True if the sender has its own evidence that the master works. Releases before 0.11.0 never report it. */
+  /** True if the sender has its own evidence that the master works. */
   readonly confirmsMaster: boolean;
 }
 

@@ -34,7 +34,7 @@ export function encodeHealth(report: HealthReport): string {
   return [report.state, ...NUMBERS.map((name) => Math.round(report[name]))].join();
 }
 
-/** Returns null for the report of an older release. */
+/** Returns null if the text is missing or malformed. */
 export function parseHealth(text = ""): HealthReport | null {
   const [first, ...rest] = text.split(",");
   const state = STATES.find((each) => each === first);

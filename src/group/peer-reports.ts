@@ -3,7 +3,7 @@
  * can do. It also reports the request rates of tenants, whose limits apply to the whole cluster.
  *
  * A report is an admin command with name/value pairs, and its reply is ignored. A node skips names that it does not
- * know. An older release rejects the whole command, which is harmless.
+ * know.
  */
 import type { GroupId, Millis, NodeId, LogIndex, WallMillis } from "../base/ids.ts";
 import type { Member } from "../paxos/members.ts";
@@ -22,14 +22,14 @@ const NO_TASK = 0;
 export interface NodeReport {
   /** The reason why the disk is unhealthy, or an empty string. */
   readonly diskFailure: string;
-  /** Null from releases before 0.8.0, and while the node is disconnected. */
+  /** Null while the node is disconnected. */
   readonly health: HealthReport | null;
-  /** Null from releases before 0.10.0, and while the node is disconnected or has nothing to report. */
-  readonly clients?: ClientReport | null;
-  /** The node's TLS address for clients, or an empty string. Undefined from releases before 0.13.0. */
-  readonly tlsAddress?: string | undefined;
-  /** True if an agent has a link to the node. Releases before 0.14.0 do not report this. */
-  readonly hasLinks?: boolean;
+  /** Null while the node is disconnected or has nothing to report. */
+  readonly clients: ClientReport | null;
+  /** The node's TLS address for clients, or an empty string. */
+  readonly tlsAddress: string;
+  /** True if an agent has a link to the node. */
+  readonly hasLinks: boolean;
   /** The node's memory limit for keys and values. */
   readonly stateBytesMax: number;
   /** The request rates of tenants, encoded by `server/tenants/tenant-rates.ts`. */
@@ -37,33 +37,31 @@ export interface NodeReport {
   /** The counters of `cluster/status/activity.ts`, or an empty string. */
   readonly activity: string;
   /** The fingerprints of the replicas that the two nodes share, see `agreement.ts`. */
-  readonly fingerprints?: string;
+  readonly fingerprints: string;
   /** The groups whose replica on the node is quarantined [Q3]. */
-  readonly quarantined?: readonly GroupId[];
+  readonly quarantined: readonly GroupId[];
   /** The node's `--zone`, or an empty string. */
   readonly zone: string;
   /** The node's `--replicas`, or 0. */
   readonly replicas: number;
   /** The node's boot counter. It is 0 while placement is off. */
   readonly boot: number;
-  /** The groups whose leader the node can reach. Releases before 0.8.0 report them only with placement. */
+  /** The groups whose leader the node can reach. */
   readonly reachableGroups: readonly GroupId[];
   /** The number of splits that the node has carried out. */
   readonly splits: number;
-  /** The node's `StampClock`. It is 0 from releases before 0.11.0. */
-  readonly stampMs?: WallMillis;
-  /** `HostedGroup.membersDurableThrough` for each replica of the node. Null from releases before 0.4.0. */
-  readonly durableMembers: ReadonlyMap<GroupId, LogIndex> | null;
+  /** The node's `StampClock`. */
+  readonly stampMs: WallMillis;
+  /** `HostedGroup.membersDurableThrough` for each replica of the node. */
+  readonly durableMembers: ReadonlyMap<GroupId, LogIndex>;
 }
 
 type ReceivedReport = NodeReport & { readonly atMs: Millis };
 
 /** Parses `group:index,group:index`. */
-function parseIndexes(text: string | undefined): ReadonlyMap<GroupId, LogIndex> | null {
-  const pairs = text?.split(",").map((pair) => pair.split(":").map(Number));
-  return pairs === undefined
-    ? null
-    : new Map(pairs.map(([group = 0, index = 0]) => [group, index]));
+function parseIndexes(text = ""): ReadonlyMap<GroupId, LogIndex> {
+  const pairs = text === "" ? [] : text.split(",").map((pair) => pair.split(":").map(Number));
+  return new Map(pairs.map(([group = 0, index = 0]) => [group, index]));
 }
 
 export class PeerReports {
@@ -81,7 +79,7 @@ export class PeerReports {
       diskFailure: fields.get("disk-failure") ?? "",
       health: parseHealth(fields.get("health")),
       clients: parseClientReport(fields.get("clients")),
-      tlsAddress: fields.get("tls-address"),
+      tlsAddress: fields.get("tls-address") ?? "",
       hasLinks: fields.has("has-links"),
       stateBytesMax: stateBytesMax > 0 ? stateBytesMax : Infinity,
       tenantDemand: fields.get("tenant-demand") ?? "",
@@ -155,24 +153,23 @@ export class PeerReports {
     return report !== undefined && report.atMs > sinceMs && report.reachableGroups.includes(group);
   }
 
-  /** Checks whether a node has checkpointed a group's membership changes up to `index`. An older release is assumed to have. */
+  /** Checks whether a node has checkpointed a group's membership changes up to `index`. */
   hasDurableMembers(node: NodeId, group: GroupId, index: LogIndex): boolean {
-    const indexes = this.#reports.get(node)?.durableMembers;
-    return indexes === null || (indexes?.get(group) ?? -1) >= index;
+    return (this.#reports.get(node)?.durableMembers.get(group) ?? -1) >= index;
   }
 
   /** Returns a log index that all other nodes have reported as applied: 0 if one has not reported, Infinity if there are none. */
   appliedByAll(nodes: readonly Member[], self: NodeId, group: GroupId): LogIndex {
     const others = nodes.filter(({ id }) => id !== self);
-    return Math.min(...others.map(({ id }) => this.of(id)?.durableMembers?.get(group) ?? 0));
+    return Math.min(...others.map(({ id }) => this.of(id)?.durableMembers.get(group) ?? 0));
   }
 
   /** True if the node's replica takes no part in the group, although the node may be connected. */
   isQuarantined(node: NodeId, group: GroupId): boolean {
-    return this.#reports.get(node)?.quarantined?.includes(group) === true;
+    return this.#reports.get(node)?.quarantined.includes(group) === true;
   }
 
-  /** Returns the node's own judgement of its health. An older release counts as healthy. */
+  /** Returns the node's own judgement of its health. A node without a report counts as healthy. */
   healthOf(node: NodeId): HealthReport["state"] {
     return this.#reports.get(node)?.health?.state ?? "healthy";
   }
@@ -215,21 +212,19 @@ export function reportMessage(report: NodeReport): AdminMessage {
     report;
   const args = [REPORT, "disk-failure", diskFailure, "state-bytes-max", String(stateBytesMax)];
   if (report.health !== null) args.push("health", encodeHealth(report.health));
-  if (report.clients) args.push("clients", encodeClientReport(report.clients));
-  if (report.tlsAddress !== undefined) args.push("tls-address", report.tlsAddress);
-  if (report.hasLinks === true) args.push("has-links", "1");
+  if (report.clients !== null) args.push("clients", encodeClientReport(report.clients));
+  args.push("tls-address", report.tlsAddress);
+  if (report.hasLinks) args.push("has-links", "1");
   if (tenantDemand !== "") args.push("tenant-demand", tenantDemand);
   if (report.activity !== "") args.push("activity", report.activity);
-  if (report.fingerprints) args.push("fingerprints", report.fingerprints);
-  if (report.quarantined?.length) args.push("quarantined", report.quarantined.join());
+  if (report.fingerprints !== "") args.push("fingerprints", report.fingerprints);
+  if (report.quarantined.length > 0) args.push("quarantined", report.quarantined.join());
   if (zone !== "") args.push("zone", zone);
   if (replicas !== 0) args.push("replicas", String(replicas));
   if (boot !== 0) args.push("boot", String(boot));
   if (reachableGroups.length > 0) args.push("reachable-groups", reachableGroups.join());
   if (report.splits > 0) args.push("splits", String(report.splits));
-  if (report.stampMs) args.push("stamp", String(report.stampMs));
-  if (report.durableMembers !== null) {
-    args.push("durable-members", [...report.durableMembers].map((pair) => pair.join(":")).join());
-  }
+  args.push("stamp", String(report.stampMs));
+  args.push("durable-members", [...report.durableMembers].map((pair) => pair.join(":")).join());
   return { kind: "admin", id: NO_TASK, args };
 }

@@ -55,10 +55,7 @@ export interface GroupSummary {
  * The state of a group as of the last entry whose events were delivered on this node. An event listener must use this
  * instead of the summary: without a local replica, the summary may be ahead of the events or behind them.
  */
-export type DeliveredState = Pick<
-  GroupSummary,
-  "level" | "lockVersion" | "slots" | "isMidEntry"
-> & {
+export type DeliveredState = Pick<GroupSummary, "lockVersion" | "slots" | "isMidEntry"> & {
   readonly ownership: Pick<OwnershipFacts, "version">;
 };
 

@@ -96,7 +96,7 @@ function combine(
     totals.nodes += 1;
     totals.commandsPerSecond += rate("commands");
     totals.errorsPerSecond += rate("errors");
-    for (const { code, cause = "", db, perSecond } of after.topErrors ?? []) {
+    for (const { code, cause = "", db, perSecond } of after.topErrors) {
       const key = `${code} ${cause} ${db}`;
       const sum = perSecond + (errors.get(key)?.perSecond ?? 0);
       errors.set(key, { code, cause, tenant: tenantNames.get(db) ?? null, perSecond: sum });

@@ -35,7 +35,6 @@ export class ConnectionUse {
   }
 }
 
-/** The keys' group must have the feature level `nxPlaces`. */
 export class NxShortWaits {
   readonly #locks: LockService;
   readonly #delayed: { readonly wait: NxWait; readonly address: string }[] = [];

@@ -13,7 +13,6 @@ const RELEASED: readonly (readonly [ErrorReply, string])[] = [
   [errors.cannotBackUp(7, "X"), "TRYAGAIN group 7 cannot be backed up: X"],
   [errors.BACKUP_SLOTS_MOVING, "TRYAGAIN hash slots are in transit between groups"],
   [errors.BACKUP_SNAPSHOT_CLOSED, "TRYAGAIN the snapshot is closed: its node has restarted, it was not read for five minutes, or too many backups are running"],
-  [errors.RAISING_LEVEL, "TRYAGAIN group 0 is raising its feature level"],
   [errors.freezeNotLengthened(7), "TRYAGAIN group 7 has not accepted the longer hold; repeat the command when it has a leader or has been abandoned"],
   [errors.mustNotStop("X"), "TRYAGAIN X"],
   [errors.splitNotReady("X"), "TRYAGAIN the split must wait: X"],
@@ -24,14 +23,11 @@ const RELEASED: readonly (readonly [ErrorReply, string])[] = [
   [errors.notAMember(4), "ERR node 4 is no member; PAXOS.STATUS names them"],
   [errors.linkBroke(4), "ERR the link to node 4 broke before it replied; retry"],
   [errors.noAnswerInTime(4), "ERR node 4 did not reply in time"],
-  [errors.tooOldForBackup(4), "ERR node 4 leads a group and runs a release before 0.5.0, which cannot take backups; upgrade it first"],
-  [errors.abandonUnsupported(7), "ERR PAXOS.ABANDON needs feature level 7; upgrade all nodes and confirm the upgrade or, if nodes are lost for good, build a new cluster with paxlock restore"],
   [errors.SPLIT_NEEDS_PLACEMENT, "ERR a split needs placement; turn it on with PAXOS.REPLICAS 3"],
   [errors.NO_SPLIT, "ERR no split is in progress"],
   [errors.SPLIT_IS_COMMITTED, "ERR the split has passed the point of no return and cannot be cancelled"],
   [errors.otherSplit("X"), "ERR another split is in progress, of X; complete it or cancel it first"],
   [errors.releaseTooOld("X", 4, 7), "ERR X needs feature level 7, which the release of node 4 does not support; upgrade all nodes first"],
-  [errors.levelPinned("X", 7), "ERR X needs feature level 7, but the upgrade awaits confirmation; run PAXOS.UPGRADE CONFIRM first"],
   [errors.unknownZone(["a", "b"]), "ERR no known node is in such a zone; the zones are a, b"],
 ];
 

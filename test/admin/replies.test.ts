@@ -44,6 +44,7 @@ const FULL_STATUS = map({
   })],
   "sink-errors": [map({ sink: "pg", error: "down" })],
   history: map({ failure: "", owners: "text", losses: [] }),
+  options: [map({ name: "nx-wait", value: "50" })],
 });
 
 suite("admin/replies", (test) => {

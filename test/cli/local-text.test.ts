@@ -35,6 +35,7 @@ function status(node: number, leads: readonly number[]): NodeStatus {
     uptimeMs: 1,
     diskFailure: "",
     rescuesDefaultUser: false,
+    options: [],
   };
   return { ...itself, clients, nodes: [], groups };
 }

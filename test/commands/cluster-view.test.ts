@@ -41,6 +41,7 @@ function said(node: number, groups: readonly GroupStatus[] = [group(node)]): Nod
     uptimeMs: 5_000,
     diskFailure: "",
     rescuesDefaultUser: false,
+    options: [],
     nodes: [1, 2, 3].map((member) => ({
       node: member,
       address: `10.0.0.${member}:16379`,

@@ -30,6 +30,7 @@ const STATUS: NodeStatus = {
   uptimeMs: 1_234,
   diskFailure: "no space left on device",
   rescuesDefaultUser: true,
+  options: [],
   certificates: [
     {
       kind: "peer-ca",

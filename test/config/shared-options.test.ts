@@ -41,11 +41,10 @@ suite("config/shared-options", (test) => {
     assert.not.match(warnings.join(), "secret");
   });
 
-  test("other spellings of a value, and nodes of older releases, cause no warning", () => {
+  test("other spellings of a value cause no warning", () => {
     const statuses = [
       { node: 1, options: optionsOf("--nx-wait", "yes", "--session-timeout", "5s") },
       { node: 2, options: optionsOf("--nx-wait", "50") },
-      { node: 3 },
     ];
     assert.equal(optionWarnings(statuses), []);
   });

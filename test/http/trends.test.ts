@@ -18,6 +18,7 @@ const IDLE: NodeActivity = {
   commands: 0,
   errors: 0,
   connections: 1,
+  topErrors: [],
   stateBytes: 0,
   acquireTimes: [],
   waitTimes: [],

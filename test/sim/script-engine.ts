@@ -5,7 +5,7 @@
 import { SCRIPT_STEPS_MAX } from "../../src/base/limits.ts";
 import { errorReply, isError, OK } from "../../src/base/reply.ts";
 import { sha1Hex } from "../../src/base/sha1.ts";
-import { MOVED, scriptPastBound } from "../../src/machine/error-replies.ts";
+import { scriptPastBound } from "../../src/machine/error-replies.ts";
 import { LEAVE_TO_LUA, NativeCall } from "../../src/machine/script/native-programs.ts";
 import type { NativeScript } from "../../src/machine/script/native-scripts.ts";
 import { recognise } from "../../src/machine/script/native-scripts.ts";

@@ -33,7 +33,7 @@ export interface Survivors {
   find(group: GroupId): SurvivingReplica | null;
 }
 
-/** One node's view of a group. Releases before 0.6.0 omit the optional fields. */
+/** One node's view of a group. */
 export interface SurvivorReport {
   readonly node: NodeId;
   readonly hasLeader: boolean;
@@ -51,10 +51,12 @@ export interface SurvivorReport {
   readonly leaseMs?: Millis | undefined;
   /** True if `leaseMs` may lack the leases of scripts that the replica has not applied. */
   readonly hasUnappliedScripts?: boolean | undefined;
-  readonly wallMs?: WallMillis;
+  readonly wallMs: WallMillis;
   /** How far the node's clock is ahead of the clock of the node that has asked. */
-  readonly clockOffsetMs?: Millis;
+  readonly clockOffsetMs: Millis;
 }
+
+type SentReport = Omit<SurvivorReport, "clockOffsetMs">;
 
 export function survivorReply(
   context: NodeContext,
@@ -74,7 +76,7 @@ export function survivorReply(
   const verdicts = Object.entries(replica?.state.ownership.facts.verdicts ?? {});
   const seemsLost = id !== 0 && group !== undefined && !hasLeader(group);
   const requested = seemsLost ? replica?.requestedLeases() : undefined;
-  const report: SurvivorReport = {
+  const report: SentReport = {
     node: context.self,
     hasLeader: group !== undefined && hasLeader(group),
     knownIndex: newest?.chosenIndex ?? 0,
@@ -119,8 +121,8 @@ export function* askSurvivor(
   { node, group }: { readonly node: NodeId; readonly group: GroupId },
 ): Task<SurvivorReport | null> {
   const reply = yield* ask([SURVIVOR, String(node), String(group)]);
-  const report = typeof reply === "string" ? (JSON.parse(reply) as SurvivorReport) : null;
-  if (report?.wallMs === undefined) return report;
+  if (typeof reply !== "string") return null;
+  const report = JSON.parse(reply) as SentReport;
   return { ...report, clockOffsetMs: report.wallMs - clock.wallMs() };
 }
 

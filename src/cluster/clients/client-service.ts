@@ -62,7 +62,7 @@ export class ClientService {
 
   /**
    * Asks a peer to evacuate, because its removal would cut off the replies to its clients. Call it until it returns
-   * true. A peer that is down, does not react or runs an older release is not waited for.
+   * true. A peer that is down or does not react is not waited for.
    */
   prepareRemoval(node: NodeId): boolean {
     const { tick, timings } = this.#context;

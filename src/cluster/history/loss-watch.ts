@@ -4,7 +4,6 @@ import type { GroupId, Millis, WallMillis } from "../../base/ids.ts";
 import type { HistoryLoss } from "../../admin/status.ts";
 import { countOrphaned } from "../../machine/history/progress.ts";
 import type { NodeContext } from "../../router/node-context.ts";
-import type { SinkLink } from "./sink-link.ts";
 
 /** A full buffer drops events continuously, which must not flood the log. */
 const LOG_INTERVAL_MS = 60_000;
@@ -15,16 +14,14 @@ interface Counter extends Omit<HistoryLoss, "ageMs"> {
 
 export class LossWatch {
   readonly #context: NodeContext;
-  readonly #links: readonly SinkLink[];
   #sinks = new Map<GroupId, readonly SinkProgress[]>();
   /** By source and sink. */
   #counters = new Map<string, Counter>();
   /** The last log line of each sink. */
   readonly #logged = new Map<string, { readonly events: number; readonly atMs: Millis }>();
 
-  constructor(context: NodeContext, links: readonly SinkLink[]) {
+  constructor(context: NodeContext) {
     this.#context = context;
-    this.#links = links;
   }
 
   get losses(): HistoryLoss[] {
@@ -52,7 +49,7 @@ export class LossWatch {
   }
 
   #count(): Counter[] {
-    const { hosted, self, clock } = this.#context;
+    const { hosted, clock } = this.#context;
     const next = new Map<string, Counter>();
     const add = (source: string, sink: string, events: number, lostMs?: WallMillis): void => {
       if (events === 0) return;
@@ -65,7 +62,6 @@ export class LossWatch {
       for (const { name, dropped, lostMs } of outbox.sinks)
         add(`group ${id}`, name, dropped, lostMs);
     }
-    for (const { name, unloggedLosses } of this.#links) add(`node ${self}`, name, unloggedLosses);
     this.#counters = next;
     return [...next.values()];
   }

@@ -14,8 +14,6 @@ export class SinkLink {
   readonly port: HistoryPort;
   /** The events that this node has stored since it started. */
   exported = 0;
-  /** The events that the database has lost while the feature level was too low to count them in the log. */
-  unloggedLosses = 0;
   readonly #context: NodeContext;
   /** The tasks whose last attempt failed. */
   readonly #errors = new Map<Task, string>();

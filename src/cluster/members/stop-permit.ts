@@ -5,7 +5,7 @@
  * check at the same time, the last one to set its mark therefore sees all the other marks. A node whose check fails
  * clears its mark, so callers must retry after a random pause.
  *
- * The mark is not replicated. It needs no leader and no feature level, and it disappears when the node restarts.
+ * The mark is not replicated. It needs no leader, and it disappears when the node restarts.
  */
 import type { Millis } from "../../base/ids.ts";
 import { STOP_PERMIT_MS } from "../../base/limits.ts";

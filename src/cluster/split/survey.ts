@@ -32,8 +32,8 @@ type SurveyReply = readonly [
   address: string,
   count: number,
   connections: readonly (readonly [address: string, user: string, name: string])[],
-  /** Empty without a TLS port. Releases before 0.6.0 omit it. */
-  ...tlsAddress: string[],
+  /** Empty without a TLS port. */
+  tlsAddress: string,
 ];
 
 export function surveyReply(context: NodeContext, args: readonly string[]): SurveyReply {
@@ -68,7 +68,7 @@ export function* survey(
     addresses: heard.map((node) => ({
       node,
       address: of(node)[0],
-      tlsAddress: of(node)[3] ?? "",
+      tlsAddress: of(node)[3],
     })),
     silent: ids.filter((node) => !heard.includes(node)),
     count: heard.reduce((count, node) => count + of(node)[1], 0),

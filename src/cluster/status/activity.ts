@@ -19,8 +19,8 @@ export interface ErrorRate {
 export interface ClientCounts {
   readonly commands: number;
   readonly errors: number;
-  /** The most frequent errors of the last seconds. Absent before version 0.13.0. */
-  readonly topErrors?: readonly ErrorRate[];
+  /** The most frequent errors of the last seconds. */
+  readonly topErrors: readonly ErrorRate[];
   readonly connections: number;
 }
 

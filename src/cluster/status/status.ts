@@ -97,9 +97,7 @@ export function nodeStatus(
     ...(sinkErrors.length === 0 ? {} : { sinkErrors }),
     ...(history === null ? {} : { history }),
     ...(clients.ports.has("sentinel") ? { sentinelMaster: context.master.node } : {}),
-    ...(options.sharedOptions === undefined
-      ? {}
-      : { options: [...options.sharedOptions()].map(([name, value]) => ({ name, value })) }),
+    options: [...(options.sharedOptions?.() ?? [])].map(([name, value]) => ({ name, value })),
     nodes,
     groups: groups.map((group) => ({
       ...groupStatus(context, group),

@@ -78,8 +78,8 @@ export class FeedClient {
     this.#context = context;
     this.#group = group;
     this.#parts = parts;
-    const { level, lockVersion, slots, ownership } = parts.summary;
-    this.#delivered = { level, lockVersion, slots, ownership };
+    const { lockVersion, slots, ownership } = parts.summary;
+    this.#delivered = { lockVersion, slots, ownership };
     this.#ownership = ownership;
   }
 
@@ -261,7 +261,6 @@ export class FeedClient {
     this.cursor = index;
     this.#ownership = ownership ?? this.#ownership;
     this.#delivered = {
-      level: this.#parts.summary.level,
       lockVersion: index + this.#ownership.versionBase,
       slots: ownership === null ? this.#delivered.slots : new KeySlots(ownership.slots),
       ownership: this.#ownership,

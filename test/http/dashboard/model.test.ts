@@ -168,6 +168,7 @@ suite("http/dashboard model", (test) => {
         uptimeMs: 0,
         diskFailure: "",
         rescuesDefaultUser: false,
+        options: [],
       };
       return present(
         readStatus(statusReply({ ...plain, node, nodes, groups: [], clients, ...more })),
