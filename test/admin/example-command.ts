@@ -3,7 +3,6 @@ import { notAMember } from "../../src/admin/errors.ts";
 import { integer, list, record } from "../../src/admin/record.ts";
 import { isError } from "../../src/base/reply.ts";
 import { adminCommand, NODE_ID, parseNodeId } from "../../src/commands/paxos/definition.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import { preferenceOf } from "../../src/machine/leader-preference.ts";
 import { mapOfReply, READ_MAP } from "../../src/machine/moves/map-operations.ts";
 
@@ -17,7 +16,6 @@ export const favourSpec = adminCommand({
   summary: "Adds a node to the preferred leaders",
   complexity: "O(1)",
   since: "0.8.0",
-  level: FEATURES.leaderPreference,
   parse: ([, id = ""]) => parseNodeId(id),
   isAudited: () => true,
   runsOn: "leader",

@@ -1,5 +1,5 @@
 /**
- * The CLIs of releases 0.5.0 to 0.7.0 search error texts for these phrases. Each test provokes the real error, so a
+ * Released CLIs search error texts for these phrases. Each test provokes the real error, so a
  * rewording in any layer fails here.
  */
 import * as assert from "uvu/assert";

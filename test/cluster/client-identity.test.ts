@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { OK } from "../../src/base/reply.ts";
 import type { ReplySink } from "../../src/group/request.ts";
-import { FEATURES, LEAST_FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
+import { LEAST_FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import type { TestNode } from "../replica/cluster-world.ts";
 import { ClusterWorld } from "../replica/cluster-world.ts";
 import { setNx } from "../replica/world.ts";
@@ -57,14 +57,5 @@ suite("cluster/client-identity", (test) => {
     const writeAnother = ({ core }: TestNode, sink: ReplySink): void =>
       core.group(0).write(setNx("another", "v"), sink);
     assert.equal(loggedFor(world, writeAnother), ["set"]);
-  });
-
-  test("while one member is older, requests succeed and the log names no client", () => {
-    const world = ClusterWorld.ready({
-      nodes: 3,
-      featureLevels: { 3: FEATURES.clientIdentity - 1 },
-    });
-    assert.equal(loggedFor(world, write), []);
-    assert.equal(loggedFor(world, admin("paxos.replicas", "3")), []);
   });
 });

@@ -8,7 +8,6 @@ import { statusText } from "../../src/cli/admin/status-text.ts";
 import { viewCluster } from "../../src/commands/paxos/cluster-view.ts";
 import { parsePrefer } from "../../src/commands/paxos/paxos-prefer.ts";
 import { readStatus, statusReply } from "../../src/admin/status.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
 import { setNx } from "../replica/world.ts";
 import { suite } from "../support/suite.ts";
@@ -223,7 +222,7 @@ suite("cluster/leader-preference", (test) => {
     assert.not.match(status(world), "HANDOVER");
   });
 
-  test("unknown nodes and zones, bad arguments and old releases get errors", () => {
+  test("unknown nodes, unknown zones and bad arguments get errors", () => {
     const world = ClusterWorld.ready({ groups: 1, zones: { 1: "a", 2: "b" } });
     assert.match(run(world, 1, "paxos.prefer node 1 9"), /^ERR node 9 /);
     assert.match(run(world, 1, "paxos.prefer zone a A"), "the zones are a, b");
@@ -232,9 +231,5 @@ suite("cluster/leader-preference", (test) => {
     for (const line of ["1", "node", "node x", "node 0", "node 256", "none 1", "zone", "rack a"]) {
       assert.is(parsePrefer(["paxos.prefer", ...line.split(" ")]).kind, "error", line);
     }
-
-    const mixed = ClusterWorld.ready({ featureLevels: { 2: FEATURES.leaderPreference - 1 } });
-    assert.match(run(mixed, 1, "paxos.prefer node 1"), "the release of node 2 does not support");
-    assert.equal(shown(mixed, 1), { nodes: [], zones: [] });
   });
 });

@@ -4,9 +4,7 @@ import * as assert from "uvu/assert";
 import { ReadFailure } from "../../src/base/ports.ts";
 import { OK } from "../../src/base/reply.ts";
 import { readStatus } from "../../src/admin/status.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { EvalOperation } from "../../src/machine/operation.ts";
-import { raiseRedlockLevel } from "../../src/cluster/redlock-level.ts";
 import { redlockDatabase } from "../../src/server/server.ts";
 import { decodePeerBody } from "../../src/wire/peer-codec.ts";
 import { suite } from "../support/suite.ts";
@@ -242,15 +240,9 @@ suite("cluster/members", (test) => {
     assert.is(second.group(0).machine.digest(), first.group(0).machine.digest());
   });
 
-  test("Redlock votes are protected in groups that have been idle since an upgrade", () => {
-    const options = { featureLevel: FEATURES.voteFence - 1 };
-    const world = ClusterWorld.ready(options);
+  test("Redlock votes are protected when a node joins a cluster that has been idle", () => {
+    const world = ClusterWorld.ready();
     const first = world.node(1);
-    raiseRedlockLevel(first.core);
-    world.pass(1_500);
-    assert.is(first.group(0).machine.level, FEATURES.voteFence - 1);
-    options.featureLevel = FEATURES.voteFence;
-    world.pass(1_500);
     const fourth = world.join(4);
     assert.equal(world.answered(first.admin("PAXOS.ADDNODE", "4", "host:4")), OK);
     world.until("node 4 votes", () => voters(fourth, 0).includes(4));

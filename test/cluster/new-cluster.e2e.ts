@@ -1,7 +1,7 @@
 /** A new cluster serves lock clients before its last node has started. */
 // runner: release
 import * as assert from "uvu/assert";
-import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
+import { FEATURE_LEVEL, LEAST_FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { withUnstartedCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { suite } from "../support/suite.ts";
 import { until } from "../support/until.ts";
@@ -26,27 +26,19 @@ async function levelOf(cluster: PaxlockCluster, node: number): Promise<number> {
 suite(
   "cluster/new cluster",
   (test) => {
-    test("two of three nodes grant numbered requests, and the level rises again with the third", async () => {
+    test("two of three nodes grant numbered requests, and the level rises with the third", async () => {
       await withUnstartedCluster({ args: ["--groups", "4"] }, async (cluster) => {
         await cluster.start([1, 2]);
         for (const key of "abcd") {
           for (const node of [1, 2])
             assert.is(await acquire(cluster, node, `{${key}}${node}`), "granted");
         }
-        assert.is(await levelOf(cluster, 1), FEATURES.numberedRequests);
+        assert.is(await levelOf(cluster, 1), LEAST_FEATURE_LEVEL);
 
         await cluster.start([3]);
         await cluster.untilWell();
         assert.is(await acquire(cluster, 3, "late"), "granted");
         await until("the full level", async () => (await levelOf(cluster, 3)) === FEATURE_LEVEL);
-      });
-    });
-
-    test("--hold-feature-level still applies while a node is missing", async () => {
-      const args = ["--hold-feature-level", String(FEATURES.numberedRequests - 1)];
-      await withUnstartedCluster({ args }, async (cluster) => {
-        await cluster.start([1, 2]);
-        assert.match(await acquire(cluster, 1, "a"), "ERR syntax error: SEQ needs");
       });
     });
   },

@@ -4,7 +4,7 @@ import * as assert from "uvu/assert";
 import { FIRST_TENANT_DATABASE as db } from "../../src/base/limits.ts";
 import { isError } from "../../src/base/reply.ts";
 import { planCommand } from "../../src/commands/table.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
+import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { fakeServer, fakeSession } from "../commands/fakes.ts";
 import { ClusterWorld } from "../replica/cluster-world.ts";
@@ -35,7 +35,7 @@ class Tenant {
       "the level rises",
       () =>
         world.allLed() &&
-        groups.every((id) => world.leader(id).group(id).summary.level >= FEATURES.pooledQuotas),
+        groups.every((id) => world.leader(id).group(id).summary.level >= FEATURE_LEVEL),
     );
     const args = `tenant set app adopt database ${db} id 1 groups 3 exact yes ${limit}`.split(" ");
     for (const group of groups) {

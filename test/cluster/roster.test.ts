@@ -4,7 +4,7 @@
 import * as assert from "uvu/assert";
 import type { NodeId } from "../../src/base/ids.ts";
 import { OK } from "../../src/base/reply.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
+import { IdentityView } from "../../src/cluster/status/identity.ts";
 import type { TestNode } from "../replica/cluster-world.ts";
 import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
 import { acquire, LockClient } from "../replica/lock-world.ts";
@@ -24,14 +24,13 @@ function awaitRoster(world: ClusterWorld, roster: string, at: readonly NodeId[])
   );
 }
 
-/** Returns a new cluster that has reached the roster's feature level while node 3 was cut off. */
+/** Returns a new cluster that has served a write while node 3 was cut off. */
 function worldWithoutNode3(): ClusterWorld {
   const world = new ClusterWorld({ hasDirectories: true, groups: 1 });
   world.cut(3);
   world.until("a node leads", () => world.allLed());
   assert.is(world.answered(world.node(1).write(0, setNx("lock", "owner", 1_000))), OK);
   world.pass(1_000);
-  assert.ok(world.leader(0).core.group(0).summary.level >= FEATURES.memberDirectories);
   return world;
 }
 
@@ -46,6 +45,18 @@ suite("cluster/roster", (test) => {
       id: "directory 1",
       isRemoved: false,
     });
+  });
+
+  test("agents wait for the identity of a new cluster, unless a member has never started", () => {
+    const complete = new ClusterWorld({ hasDirectories: true, groups: 1 });
+    complete.pass(5);
+    const view = new IdentityView(complete.node(1).core);
+    assert.ok(view.isPending);
+    awaitRoster(complete, "1 2 3", [1]);
+    assert.not(view.isPending);
+
+    const partial = new IdentityView(worldWithoutNode3().node(1).core);
+    assert.equal([partial.isPending, partial.current.identity], [false, ""]);
   });
 
   test("no data directory is recorded until the leader has met every initial member", () => {
@@ -65,16 +76,6 @@ suite("cluster/roster", (test) => {
     );
     assert.is(world.answered(world.node(1).admin("paxos.removenode", "3")), OK);
     awaitRoster(world, "1 2 4", [1, 2, 4]);
-  });
-
-  test("no data directory is recorded while an upgrade is held", () => {
-    const held = FEATURES.memberDirectories - 1;
-    const world = ClusterWorld.ready({ hasDirectories: true, heldLevels: { 2: held } });
-    assert.is(world.answered(world.node(1).write(0, setNx("lock", "owner", 1_000))), OK);
-    world.pass(2_000);
-    assert.is(rosterAt(world.node(1)), "");
-    assert.is(world.answered(world.node(1).admin("paxos.upgrade", "confirm")), OK);
-    awaitRoster(world, "1 2 3", [1, 2, 3]);
   });
 
   test("a new node's data directory is recorded before the node votes", () => {

@@ -3,7 +3,6 @@
 import * as assert from "uvu/assert";
 import { KeySlots } from "../../src/base/key-slots.ts";
 import { OK } from "../../src/base/reply.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { suite } from "../support/suite.ts";
@@ -64,16 +63,6 @@ suite("cluster/small-node", (test) => {
       const stored = 46 + fill(world, "restarted", 30);
       assert.ok(stored >= 57 && stored < 60, `${stored} values of 100 KB fit into 6 MB`);
     }
-  });
-
-  test("below its feature level the memory limit is not written to the cluster map", () => {
-    const featureLevel = FEATURES.memoryInMap - 1;
-    const world = ClusterWorld.ready({ groups: 2, stateBytesMax: { 3: SMALL }, featureLevel });
-    fill(world, "key", 4);
-
-    world.pass(500);
-
-    assert.is(world.node(1).core.routes.map.version, 0);
   });
 
   test("every leader enforces the smallest node's memory limit, and all replicas agree", () => {

@@ -1,7 +1,6 @@
 /** Broadcasting published messages to other nodes, with links and ticks controlled by the test. */
 import * as assert from "uvu/assert";
 import { PUBLISHED_BYTES_PER_TICK_MAX, VALUE_BYTES_MAX } from "../../src/base/limits.ts";
-import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
 import { Broadcast } from "../../src/router/broadcast.ts";
 import type { PeerContext } from "../../src/group/context.ts";
 import type { PeerMessage } from "../../src/wire/peer-messages.ts";
@@ -11,7 +10,6 @@ interface Stage {
   readonly broadcast: Broadcast;
   readonly sent: (readonly [number, PeerMessage])[];
   readonly heard: (readonly [string, string])[];
-  readonly levels: Map<number, number>;
   readonly linked: Set<number>;
   tick: number;
   wakes: number;
@@ -21,7 +19,6 @@ interface Stage {
 function stage(): Stage {
   const sent: (readonly [number, PeerMessage])[] = [];
   const heard: (readonly [string, string])[] = [];
-  const levels = new Map<number, number>();
   // A real transport has no link to its own node. This fake has one, to detect any attempt to use it.
   const linked = new Set([1, 2, 3]);
   const context = {
@@ -32,7 +29,6 @@ function stage(): Stage {
     },
     outbound: {
       isConnected: (to: number) => linked.has(to),
-      featureLevelOf: (node: number) => levels.get(node) ?? FEATURE_LEVEL,
       add: (to: number, message: PeerMessage) => {
         sent.push([to, message]);
       },
@@ -47,7 +43,7 @@ function stage(): Stage {
       heard.push([sharded ? `shard ${channel}` : channel, message]);
     },
   );
-  const made: Stage = { broadcast, sent, heard, levels, linked, tick: 1, wakes: 0 };
+  const made: Stage = { broadcast, sent, heard, linked, tick: 1, wakes: 0 };
   return made;
 }
 
@@ -74,11 +70,14 @@ suite("router/broadcast", (test) => {
     assert.equal(sent, []);
   });
 
-  test("a shard message goes only to nodes that support it, and arrives as a shard message", () => {
-    const { broadcast, heard, levels, sent } = stage();
-    levels.set(1, FEATURES.shardChannels - 1);
+  test("a shard message goes to the other nodes, and arrives as a shard message", () => {
+    const { broadcast, heard, sent } = stage();
     assert.ok(broadcast.publish("c", "m", true));
-    assert.equal(sent, [[3, { kind: "shard-publish", channel: "c", message: "m" }]]);
+    const message = { kind: "shard-publish", channel: "c", message: "m" };
+    assert.equal(sent, [
+      [1, message],
+      [3, message],
+    ]);
     broadcast.received({ kind: "shard-publish", channel: "c", message: "m" });
     assert.equal(heard, [["shard c", "m"]]);
   });

@@ -3,7 +3,6 @@
 import * as assert from "uvu/assert";
 import { LOST_SESSION_KEPT_MS } from "../../src/base/limits.ts";
 import { MOVED } from "../../src/machine/error-replies.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { LockConnection } from "../../src/server/locks/lock-connection.ts";
 import { LockPlans } from "../../src/server/locks/lock-plans.ts";
 import { localEntry } from "../machine/machine-fixture.ts";
@@ -151,14 +150,6 @@ suite("router/connection-sessions", (test) => {
     machine.apply(localEntry({ nowMs, wallMs: 0, operations: [] }), machine.appliedIndex + 1);
 
     assert.is(machine.inspect.stateBytes, 0);
-  });
-
-  test("at an older feature level, a group keeps no record of sessions that have lost locks", () => {
-    const world = ClusterWorld.ready({ featureLevel: FEATURES.lostSessions - 1 });
-    const id = halfLost(world);
-
-    assert.is(world.node(1).group(1).machine.inspect.stateBytes, 0);
-    assert.is(world.answered(new LockClient(world.node(2)).resume(id)), id);
   });
 
   test("a lock taken with BIND is released one grace period after its connection closes", () => {

@@ -2,7 +2,6 @@
 // runner: slow
 import * as assert from "uvu/assert";
 import { errorReply } from "../../src/base/reply.ts";
-import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
 import type { ElementRequest } from "../../src/machine/locks/pops/elements.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { suite } from "../support/suite.ts";
@@ -32,7 +31,7 @@ function command(...args: readonly string[]): Operation {
 
 /** Returns a cluster whose feature level supports blocking pops. */
 function ready(): ClusterWorld {
-  const world = ClusterWorld.ready({ featureLevel: FEATURE_LEVEL });
+  const world = ClusterWorld.ready();
   world.answered(world.leader(0).write(0, command("del", KEY)));
   return world;
 }
@@ -228,17 +227,14 @@ suite("router/elements-left", (test) => {
     }
   });
 
-  test("at an older feature level, a group does not store the reply to a blocking pop that succeeds immediately", () => {
-    for (const featureLevel of [FEATURES.keptImmediatePops - 1, FEATURES.keptImmediatePops]) {
-      const world = ClusterWorld.ready({ featureLevel, groups: 1 });
-      const leader = world.leader(0);
-      world.answered(leader.write(0, command("rpush", KEY, "a")));
+  test("a group stores the reply to a blocking pop that succeeds immediately", () => {
+    const world = ClusterWorld.ready({ groups: 1 });
+    const leader = world.leader(0);
+    world.answered(leader.write(0, command("rpush", KEY, "a")));
 
-      assert.ok(askAndGo(world, leader, 100));
+    assert.ok(askAndGo(world, leader, 100));
 
-      const isKept = leader.group(0).machine.inspect.stateBytes > 0;
-      assert.is(isKept, featureLevel === FEATURES.keptImmediatePops);
-    }
+    assert.ok(leader.group(0).machine.inspect.stateBytes > 0);
   });
 
   test("a node checks all of its blocked pops with one query", () => {

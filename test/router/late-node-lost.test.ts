@@ -48,12 +48,11 @@ suite("router/late-node-lost", (test) => {
       const second = new LockClient(leader).ask(acquire("0new", "second", { waitMs: 0 }));
       world.answered(second);
       assert.is(holderOf(world, "0new"), "first");
-      // This release ignores a forwarded loss, but a leader of an older release applies it.
       assert.not(forwardedKinds(leader).includes("lock-node-lost"), "the loss was forwarded");
     });
   }
 
-  test("[L9] a forwarded loss, as older releases send it, ends only the sender's own sessions", () => {
+  test("[L9] a forwarded loss ends only the sender's own sessions", () => {
     const world = ClusterWorld.ready({ groups: 1 });
     const leader = world.leader(0);
     const [node, other] = world.nodes.filter((one) => one !== leader) as [TestNode, TestNode];

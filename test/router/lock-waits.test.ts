@@ -3,7 +3,6 @@
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import { suite } from "../support/suite.ts";
 import type { TestNode } from "../replica/cluster-world.ts";
 import { ClusterWorld } from "../replica/cluster-world.ts";
@@ -421,50 +420,6 @@ suite("router/lock-waits", (test) => {
 
       if (ttlMs < 300) assert.is(answer.told, "TRYAGAIN");
       else assert.ok(Number((reply as readonly unknown[])[1]) <= 59_700, String(reply));
-    }
-  });
-
-  test("at an older feature level, a node learns of grants from its log, and delivers no stale one", () => {
-    const world = ClusterWorld.ready({ featureLevel: FEATURES.leaderAnswers - 1 });
-    const [leader, one, two] = byRole(world, 0);
-    const first = holder(world, one, "0k");
-    const client = new LockClient(two);
-    const waiter = client.ask(acquire("0k", "waiter"));
-    queued(world, "0k", 1);
-    first.release("0k", "holder");
-    assert.match(told(world, waiter, 8), /^\d+$/);
-    const frozen = new LockClient(one).ask(acquire("0k", "frozen"));
-    queued(world, "0k", 1);
-
-    one.freeze();
-    client.release("0k", "waiter");
-    world.pass(3_000);
-    one.thaw();
-
-    assert.is(told(world, frozen), "TRYAGAIN");
-    world.until("it is given back", () => holderOf(world, "0k") === "");
-    assert.ok(leader.isUp);
-  });
-
-  test("at an older feature level, a leader's reply that precedes the log delivers no stale grant", () => {
-    // The reply and the log both arrive after a two-second pause. Their order depends on the heartbeat timing.
-    for (let ms = 2_060; ms < 2_100; ms += 1) {
-      const featureLevel = FEATURES.leaderAnswers - 1;
-      const world = ClusterWorld.ready({ featureLevel, groups: 1 });
-      const [, one, two] = byRole(world, 0);
-      const first = holder(world, one, "0k");
-      const answer = new LockClient(two).ask(acquire("0k", "waiter", { ttlMs: 500 }));
-      queued(world, "0k", 1);
-      const next = new LockClient(one).ask(acquire("0k", "next"));
-      world.pass(200);
-      world.cut(two.id);
-      first.release("0k", "holder");
-      world.pass(ms);
-      assert.match(next.told, /^\d+$/);
-
-      world.heal();
-
-      assert.is(told(world, answer), "TRYAGAIN", `after ${ms} ms`);
     }
   });
 

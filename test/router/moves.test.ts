@@ -4,6 +4,8 @@ import * as assert from "uvu/assert";
 import { keySlot, KeySlots } from "../../src/base/key-slots.ts";
 import { PACKET_ROWS } from "../../src/base/limits.ts";
 import { OK } from "../../src/base/reply.ts";
+import { NO_OP } from "../../src/group/no-op.ts";
+import { FEATURE_LEVEL, LEAST_FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
 import { moveOperation } from "../../src/machine/moves/move-steps.ts";
 import { isWrite } from "../../src/machine/operations/table.ts";
@@ -436,36 +438,50 @@ suite("router/moves", (test) => {
     );
   });
 
-  test("multi-key requests move no slots while a node runs an older release", () => {
-    const world = ClusterWorld.ready({ featureLevel: 2 });
+  test("a group that is added while a node is down gets the feature level of group 0", () => {
+    const world = ClusterWorld.ready({ groups: 1 });
+    world.until("the level", () => world.node(1).group(0).summary.level === FEATURE_LEVEL);
+    for (const node of world.up) node.kill();
+    // A restarted node does not know the release of a node that it has not met since.
+    world.featureLevelOf = (id) => (id === 3 ? LEAST_FEATURE_LEVEL : FEATURE_LEVEL);
+    for (const id of [1, 2]) world.node(id).start();
+    world.until("a leader", () => world.allLed());
 
-    const reply = world.answered(send(world.node(1), mset({ a: "1", c: "2" })));
+    changeMap(world, { kind: "groups", count: 2, spread: null });
 
-    assert.match(textOf(reply), /^TRYAGAIN not all nodes .* release/);
+    const levelAt = (node: TestNode) => node.core.replica.find(1)?.machine.level ?? 0;
+    world.until("the first entry", () => world.up.every((node) => levelAt(node) > 0));
+    assert.equal(world.up.map(levelAt), [FEATURE_LEVEL, FEATURE_LEVEL]);
   });
 
-  for (const level of [5, 6]) {
-    test(`a slot move waits while a group still contains a removed node of feature level ${level}`, () => {
-      const timings = { policyMs: 5_000 };
-      const world = ClusterWorld.ready({ nodes: 4, featureLevels: { 4: level }, timings });
-      const node = world.node(1);
-      world.answered(send(node, set("b", "v")));
-      const hasOldNode = (id: number) => node.group(id).members.some((member) => member.id === 4);
-      // Like a leader of an earlier release, group 0 raises its level without waiting for the other groups.
-      for (const { core } of world.up) core.replica.hooks.membersByGroup = () => [];
-      node.admin("paxos.removenode", "4");
-      world.until("node 4 has left group 0", () => !hasOldNode(0));
-      const id = beginMove(world, slotsOf("b", "c"), 1);
-      world.pass(500);
+  test("slots do not leave for a group with a lower feature level", () => {
+    const featureLevels = { 3: LEAST_FEATURE_LEVEL };
+    const world = ClusterWorld.ready({ featureLevels });
+    const node = world.node(1);
+    const levels = () => [0, 1].map((id) => node.group(id).summary.level);
+    world.answered(send(node, mset({ b: "v" })));
+    world.pass(2_000);
+    world.node(3).kill();
+    featureLevels[3] = FEATURE_LEVEL;
+    world.node(3).start();
+    let isIdle = true;
+    for (const { core } of world.up) {
+      const group = core.group(1);
+      const write = group.write.bind(group);
+      group.write = (operation, sink) =>
+        isIdle && operation === NO_OP ? sink.resolve(null) : write(operation, sink);
+    }
+    world.until("group 0 has risen", () => levels()[0] === FEATURE_LEVEL);
 
-      assert.ok(hasOldNode(1));
-      const { version, fence } = node.group(1).summary.ownership;
-      assert.equal([version, fence], [0, undefined]);
-      world.until("node 4 has left group 1", () => !hasOldNode(1));
-      world.node(4).kill();
-      assert.is(ended(world, id)?.state, "done");
-    });
-  }
+    const id = beginMove(world, slotsOf("b"), 1);
+    world.pass(2_000);
+
+    assert.equal(levels(), [FEATURE_LEVEL, LEAST_FEATURE_LEVEL]);
+    assert.is(node.group(0).summary.ownership.version, 0);
+    isIdle = false;
+    assert.is(ended(world, id)?.state, "done");
+    assert.equal(levels(), [FEATURE_LEVEL, FEATURE_LEVEL]);
+  });
 
   test("a group can be created while a node is down, survives a cluster restart, and can be emptied again", () => {
     const world = ClusterWorld.ready({ groups: 1 });

@@ -1,7 +1,6 @@
 /** The reply to a queued SET NX matches the state of the lock, whatever races with the grant. */
 import * as assert from "uvu/assert";
 import { isError, OK } from "../../src/base/reply.ts";
-import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
 import { NxWait } from "../../src/router/nx-wait.ts";
 import type { TestNode } from "../replica/cluster-world.ts";
 import { ClusterWorld } from "../replica/cluster-world.ts";
@@ -13,12 +12,12 @@ const KEY = "0k";
 const FREE_KEY = "0free";
 
 /** A cluster in which a client of the leader holds the key. */
-function contended(featureLevel = FEATURE_LEVEL): {
+function contended(): {
   world: ClusterWorld;
   holder: LockClient;
   follower: TestNode;
 } {
-  const world = ClusterWorld.ready({ groups: 1, featureLevel });
+  const world = ClusterWorld.ready({ groups: 1 });
   const holder = new LockClient(world.leader(0));
   world.answered(holder.ask(acquire(KEY, "holder")));
   return { world, holder, follower: world.follower(0) };
@@ -49,6 +48,15 @@ function untilIdle(world: ClusterWorld): void {
   );
 }
 
+/** Frees the lock, and runs until the leader has granted it to the waiter, whose node has not learnt that yet. */
+function grant(world: ClusterWorld, holder: LockClient): void {
+  holder.release(KEY, "holder");
+  const { machine } = world.leader(0).group(0);
+  const read = () =>
+    machine.read({ kind: "get", db: 0, key: KEY }, { nowMs: machine.nowMs, wallMs: 0 });
+  world.until("the grant", () => read() === "me");
+}
+
 suite("router/nx-wait", (test) => {
   test("an interrupted wait replies OK if it holds the lock, and nil if it does not", () => {
     const seen = new Set<unknown>();
@@ -71,23 +79,23 @@ suite("router/nx-wait", (test) => {
     assert.equal([...seen], [OK, null]);
   });
 
-  test("at an older feature level, an interrupted SET NX wait replies OK for a grant whose notification was lost", () => {
-    const { world, holder, follower } = contended(FEATURES.nxPlaces - 1);
+  test("an interrupted SET NX wait replies OK for a grant whose reply was lost", () => {
+    const { world, holder, follower } = contended();
     const [wait, answer] = queue(world, follower);
+    grant(world, holder);
     world.cut(follower.id);
-    world.answered(holder.release(KEY, "holder"));
     wait.interrupt(null);
     world.heal();
     assert.is(world.answered(answer), OK);
     assert.is(holderOf(world, KEY), "me");
   });
 
-  test("at an older feature level, a disconnect removes a SET NX from the queue, but does not release a grant", () => {
+  test("a disconnect removes a SET NX from the queue, but does not release a grant", () => {
     for (const isGranted of [false, true]) {
-      const { world, holder, follower } = contended(FEATURES.nxPlaces - 1);
+      const { world, holder, follower } = contended();
       const [wait, answer] = queue(world, follower);
+      if (isGranted) grant(world, holder);
       world.cut(follower.id);
-      if (isGranted) world.answered(holder.release(KEY, "holder"));
       wait.gone();
       world.heal();
       untilIdle(world);
@@ -165,11 +173,11 @@ suite("router/nx-wait", (test) => {
     untilIdle(world);
   });
 
-  test("at an older feature level, a SET NX grant that arrives with less than half of its lease is released, and the reply is nil", () => {
-    const { world, holder, follower } = contended(FEATURES.nxPlaces - 1);
+  test("a SET NX grant that arrives with less than half of its lease is released, and the reply is nil", () => {
+    const { world, holder, follower } = contended();
     const [, answer] = queue(world, follower, 4_000);
+    grant(world, holder);
     follower.freeze();
-    world.answered(holder.release(KEY, "holder"));
     world.pass(2_500);
     assert.is(holderOf(world, KEY), "me");
     follower.thaw();
@@ -180,8 +188,8 @@ suite("router/nx-wait", (test) => {
   test("a node that cannot reach the group replies UNKNOWN, never nil", () => {
     const { world, holder, follower } = contended();
     const [wait, answer] = queue(world, follower);
+    grant(world, holder);
     world.cut(follower.id);
-    world.answered(holder.release(KEY, "holder"));
     wait.interrupt(null);
     const reply = world.answered(answer, 60_000);
     assert.ok(isError(reply) && reply.text.startsWith("UNKNOWN "));

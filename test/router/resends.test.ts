@@ -7,7 +7,6 @@ import type { Reply } from "../../src/base/reply.ts";
 import { OK } from "../../src/base/reply.ts";
 import { INVALID_NAME, STOPPING } from "../../src/group/error-replies.ts";
 import { OVERTAKEN, RESEND_UNKNOWN, STAMP_IN_FUTURE } from "../../src/machine/error-replies.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { LockAcquireOperation } from "../../src/machine/locks/lock-operation.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { isWrite } from "../../src/machine/operations/table.ts";
@@ -24,7 +23,7 @@ const INCR = increment("n", 1);
 
 function ready(options: ClusterOptions = {}) {
   const world = ClusterWorld.ready({ groups: 1, ...options });
-  world.until("receipts", () => world.up.every(({ core }) => core.router.supportsReceipts));
+  world.until("the first entry", () => world.up.every((node) => node.group(0).summary.level > 0));
   const leader = world.leader(0);
   const [old, next] = world.nodes.filter((node) => node !== leader) as [TestNode, TestNode];
   return { world, leader, old, next, first: nameOf(10, world.clock.wallMs()) };
@@ -102,7 +101,7 @@ suite("router/resends", (test) => {
 
     for (const node of world.up) node.kill();
     for (const node of world.nodes) node.start();
-    world.until("a leader", () => world.allLed() && leader.core.router.supportsReceipts);
+    world.until("a leader", () => world.allLed() && leader.group(0).summary.level > 0);
     assert.is(Number(world.answered(send(leader, resent(first), INCR))), 1);
   });
 
@@ -213,16 +212,5 @@ suite("router/resends", (test) => {
     }
 
     assert.not.ok(world.nodes.some(({ events }) => events.some(({ kind }) => kind === "redlock")));
-  });
-
-  test("a named write is rejected while a node has an older release", () => {
-    const world = ClusterWorld.ready({ groups: 1, featureLevels: { 3: FEATURES.receipts - 1 } });
-    world.pass(3_000);
-    const node = world.node(1);
-    const reply = world.answered(send(node, nameOf(10, world.clock.wallMs()), INCR));
-
-    assert.not.ok(node.core.router.supportsReceipts);
-    assert.match(textOf(reply), /^TRYAGAIN this command needs feature level 14/);
-    assert.is(world.answered(send(node, null, get("n"))), null);
   });
 });

@@ -2,7 +2,6 @@
 import * as assert from "uvu/assert";
 import { OK } from "../../src/base/reply.ts";
 import { sha1Hex } from "../../src/base/sha1.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { evalOperation } from "../../src/machine/operation.ts";
@@ -100,15 +99,6 @@ suite("router/script-order", (test) => {
     assert.ok(stuck.every((answer) => answer.replies.length === 1));
   });
 
-  test("at an older feature level, pipelined scripts keep their order by running one at a time", () => {
-    const world = ready({ featureLevel: FEATURES.confinedScripts - 1 });
-
-    assert.equal(run(world, script("a", "set {b}k first"), get("{b}k")), ["OK", '"first"']);
-
-    const sent = world.node(1).sent.flatMap(({ messages }) => messages);
-    assert.not.match(JSON.stringify(sent), "confinedTo", "older nodes cannot decode it");
-  });
-
   test("a script over all keys runs in a group that owns them all", () => {
     const world = ready({ groups: 1 });
     const founding = changeMapOperation({ kind: "groups", count: 2, spread: null });
@@ -125,7 +115,6 @@ suite("router/script-order", (test) => {
       ["body", {}],
       ["body", { groups: 1 }],
       [UNLOCK, {}],
-      [UNLOCK, { featureLevel: FEATURES.confinedScripts - 1 }],
     ] as const) {
       const world = ready(options);
       const lane = new Lane();

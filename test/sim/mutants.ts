@@ -326,6 +326,20 @@ export const MUTANTS: readonly Mutant[] = [
     scenario: { file: "cluster/level-pin.test.ts", title: "a hold that is in flight" },
   },
   {
+    title: "a group that is added while a node is down keeps the previous level",
+    file: "replica/proposer.ts",
+    find: "machine.level, this.#hooks.clusterLevel());",
+    replace: "machine.level);",
+    scenario: { file: "router/moves.test.ts", title: "gets the feature level of group 0" },
+  },
+  {
+    title: "slots move to a group with a lower feature level",
+    file: "router/departures.ts",
+    find: "target.summary.level >= this.#context.group(from).summary.level",
+    replace: "from !== to",
+    scenario: { file: "router/moves.test.ts", title: "with a lower feature level" },
+  },
+  {
     title: "group 0 raises its level while an older node votes in another group",
     file: "replica/proposer.ts",
     find: "Math.min(level, this.#levelOfAllGroups())",

@@ -225,15 +225,6 @@ suite(
       }
     });
 
-    test("below feature level 9, a write freeze cannot be lengthened, and no slots are recorded", () => {
-      const scene = new Scene({ featureLevel: 8 });
-      scene.lose(5, 6);
-      scene.recover();
-
-      scene.assertRefused("1 HOLD 5000", /cannot be raised below feature level 9/);
-      assert.is(scene.world.node(1).core.routes.map.abandoned?.[0]?.slots, undefined);
-    });
-
     test("[R2] a token below the surviving replica's, or far above the clock-based floor, is refused", () => {
       const scene = datedScene();
       const token = scene.token(LOCK, "old");

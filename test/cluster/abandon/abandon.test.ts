@@ -39,11 +39,7 @@ suite("cluster/abandon", (test) => {
     assert.is(scene.progress, "[]");
   });
 
-  test("a cluster below the feature level, or in a split, rejects the command", () => {
-    const old = new Scene({ featureLevel: 7 });
-    old.lose(5, 6);
-    old.assertRefused(`1 ${HOLD}`, /^ERR PAXOS.ABANDON needs feature level 8/);
-
+  test("a cluster in a split rejects the command", () => {
     const splitting = new SplitWorld();
     splitting.awaitStage(1, "planned");
     assert.is(splitting.split(1, `start ${SPLIT}`), "OK");

@@ -2,11 +2,10 @@
 // runner: slow
 import * as assert from "uvu/assert";
 import type { GroupMarks, HistoryEvent } from "../../../src/base/history-sink.ts";
-import { OK } from "../../../src/base/reply.ts";
+import { errorReply, OK } from "../../../src/base/reply.ts";
 import { collectMarks } from "../../../src/cluster/history/marks.ts";
 import { run } from "../../../src/cluster/task.ts";
 import { historyProblems, historyWarnings } from "../../../src/commands/paxos/history-health.ts";
-import { FEATURES } from "../../../src/machine/feature-level.ts";
 import type { ClusterOptions } from "../../replica/cluster-world.ts";
 import { ClusterWorld } from "../../replica/cluster-world.ts";
 import { setNx } from "../../replica/world.ts";
@@ -119,17 +118,6 @@ suite("cluster/history", (test) => {
     );
   });
 
-  test("history recording does not start, and writes no log entries, while a node runs an older release", () => {
-    const sinks = new Sinks((node) => (node === 3 ? [] : ["db"]));
-    const world = started({ history: sinks.history, featureLevels: { 3: FEATURES.history - 1 } });
-    lock(world, "k");
-    const { appliedIndex } = world.node(1).group(0).summary;
-    world.pass(5_000);
-
-    assert.is(world.node(1).group(0).summary.appliedIndex, appliedIndex);
-    assert.match(world.node(1).core.history.status().problem, "nothing is recorded until");
-  });
-
   test("the status reports a sink that never replies, and nodes that disagree about digests", () => {
     const { history } = new Sinks(() => ["hung"]);
     const world = started({
@@ -147,16 +135,22 @@ suite("cluster/history", (test) => {
 
   test("a new cluster waits a limited time for history recording to start, and the unrecorded time becomes a gap", () => {
     const sinks = new Sinks(() => ["db"]);
-    const featureLevels: Record<number, number> = { 3: FEATURES.history - 1 };
-    const world = started({ history: sinks.history, featureLevels });
+    const world = new ClusterWorld({ history: sinks.history });
+    let isBlocked = true;
+    for (const { core } of world.up) {
+      const group = core.group(0);
+      const write = group.write.bind(group);
+      group.write = (operation, sink) =>
+        isBlocked && operation.kind === "history-options"
+          ? sink.resolve(errorReply("TRYAGAIN"))
+          : write(operation, sink);
+    }
+    world.pass(3_000);
     const { core } = world.node(1);
     assert.ok(core.history.gate.isClosed);
     world.until("the gate opens", () => !core.history.gate.isClosed, 11_000);
     lock(world, "unrecorded");
-    assert.match(historyProblems([core.status()]).join(), "nothing is recorded");
-    world.node(3).kill();
-    world.pass(5_000);
-    assert.is(world.answered(world.node(1).admin("PAXOS.REMOVENODE", "3")), OK);
+    isBlocked = false;
     world.until("a gap is stored", () =>
       sinks.stored.some(({ loss }) => loss?.fromMs !== undefined),
     );

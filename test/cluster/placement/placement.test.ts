@@ -53,11 +53,8 @@ suite("cluster/placement", (test) => {
   });
 
   test("PAXOS.REPLICAS names the reason why placement cannot start", () => {
-    const old = ClusterWorld.ready({ featureLevels: { 3: 5 } });
-    assert.match(ask(old, 1, "paxos.replicas", "3"), "node 3 supports feature level 5");
-    assert.is(ask(old, 2, "paxos.replicas"), "0");
-
     const world = ClusterWorld.ready();
+    assert.is(ask(world, 2, "paxos.replicas"), "0");
     assert.match(ask(world, 2, "paxos.replicas", "5"), "5 replicas need at least 5 nodes");
     const learner = world.join(4);
     learner.disk.stuck = true;

@@ -394,7 +394,7 @@ suite("cluster/split", (test) => {
     const plain = ClusterWorld.ready({ nodes: 3, groups: 1 });
     assert.match(textOf(plain.answered(plain.node(2).admin("paxos.split"))), "needs placement");
 
-    const rig = new SplitWorld({ featureLevels: { 6: 6 } });
+    const rig = new SplitWorld();
     rig.world.pass(1_500);
     const causes = {
       "nodes 4 5 9 tenants a": "node 9 is not a member",
@@ -403,7 +403,6 @@ suite("cluster/split", (test) => {
       "nodes 3 4 5 6 tenants a": "needs at least 3 nodes, but 2 would stay",
       "nodes 4 5 x tenants a": "a node id is a whole number",
       "nodes 4 5 6 tenants": "syntax error",
-      [SPLIT]: "node 6 supports feature level 6",
     };
     for (const [words, cause] of Object.entries(causes)) {
       assert.match(rig.split(1, `start ${words}`), cause);
