@@ -219,8 +219,6 @@ const STATUS = record({
   degraded: optional(DEGRADATION),
   /** How often the node has recently lost contact with all peers. Absent unless that has happened repeatedly. */
   outages: optional(integer),
-  /** The tenants whose clients have recently used keys after a refused SELECT. Absent if there are none. */
-  tenantsIgnoringSelect: optional(list(text)),
   /** Set while the node has `maxclients` connections. */
   clientsFull: optional(flag),
   /** Absent while all counts are 0. */

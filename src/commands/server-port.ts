@@ -243,11 +243,6 @@ export interface TenantPort {
   rate(db: number): { readonly name: string; readonly rate: number } | null;
   /** The tenant's NXWAIT and NXWAITKEYS. Each is null if it is not set, or if the database has no tenant. */
   nxWait(db: number): { readonly waitMs: number | null; readonly keys: string | null };
-  /** True if the tenant's connections may use keys after a refused SELECT. */
-  mayIgnoreSelect(db: number): boolean;
-  noteIgnoredSelect(db: number): void;
-  /** The names of the tenants that have recently used keys on this node after a refused SELECT. */
-  ignoringSelect(): readonly string[];
   /** True if the cluster has at least one tenant. */
   exist(): boolean;
   /** Returns the named tenant's database, or null if there is no such tenant. */

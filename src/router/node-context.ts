@@ -59,7 +59,6 @@ export interface RouterOptions {
   readonly diskDamage?: () => string;
   /** Returns true while the node has `maxclients` connections. */
   readonly clientsFull?: () => boolean;
-  readonly tenantsIgnoringSelect?: () => readonly string[];
   /** Returns null until the node serves clients. */
   readonly agents?: () => {
     readonly counts: { readonly links: number };

@@ -14,7 +14,6 @@ import type { Reply } from "../base/reply.ts";
 import { NIL_ARRAY } from "../base/reply.ts";
 import { WarningThrottle } from "../base/warning-throttle.ts";
 import { noteScriptDenial } from "../commands/access/acl-log.ts";
-import { scriptAccess } from "../commands/access/refused-select.ts";
 import type {
   ClientWarning,
   EveryGroupPlan,
@@ -210,7 +209,7 @@ export class Dispatcher {
       const denial = isChecked ? currentDenial(args, session, this.#port) : null;
       // A script carries the permissions for its own calls.
       const current =
-        plan.kind === "script" && hasChanged ? { ...plan, access: scriptAccess(session) } : plan;
+        plan.kind === "script" && hasChanged ? { ...plan, access: session.access?.text } : plan;
       connection.tracked = tracked;
       if (denial === null) this.#start(current, args, connection);
       else connection.reply(denial, args);

@@ -219,7 +219,6 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     historyQueries: options.historyQueries,
     lockStatistics: node.lockStatistics,
     tenants: new Tenants(node.catalog, {
-      clock,
       events: node.events,
       traffic: server.traffic,
       held: (db) => storedUsage(node, db),

@@ -242,9 +242,6 @@ export function fakeServer(
       rate: () => null,
       flows: () => [],
       nxWait: () => ({ waitMs: null, keys: null }),
-      mayIgnoreSelect: () => false,
-      noteIgnoredSelect: () => undefined,
-      ignoringSelect: () => [],
       exist: () => false,
       database: () => null,
       usage: () => ({

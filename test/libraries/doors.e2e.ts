@@ -108,6 +108,8 @@ suite(
         assert.is(await plain.exists("k"), 0);
         assert.is(await first.copy("k", "l", "DB", 0), 1);
         await assertRejects(first.select(1), /out of range/);
+        await assertRejects(first.del("k"), /SELECT was refused/);
+        await first.select(0);
         await first.eval("redis.call('select', 0) redis.call('set', 'm', 1)", 0);
         assert.is(await plain.dbsize(), 0);
         await first.flushall();

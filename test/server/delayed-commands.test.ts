@@ -152,13 +152,4 @@ suite("server/delayed-commands", (test) => {
     assert.is(stage.started, RATE + 1);
     assert.match(JSON.stringify(stage.lastOperation), '"access":"~lock +eval"');
   });
-
-  test("new permissions do not let a delayed script flush after a refused SELECT", async () => {
-    const stage = new Stage();
-    await stage.sendScripts(RATE + 1);
-    stage.connection.session.isSelectRefused = true;
-    stage.connection.session.access = { text: "~* +@all", denial: () => null };
-    await stage.wait(100);
-    assert.match(JSON.stringify(stage.lastOperation), '"access":"~* +@all -flushdb"');
-  });
 });

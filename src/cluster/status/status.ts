@@ -59,7 +59,6 @@ export function nodeStatus(
     ...members.map(({ id }) => id),
   );
   const certificates = options.certificates?.() ?? [];
-  const tenantsIgnoringSelect = options.tenantsIgnoringSelect?.() ?? [];
   const diskDamage = ascii(options.diskDamage?.() ?? "");
   const { degradation, repeatedOutages } = context.health;
   const saturation = context.saturation.current;
@@ -79,7 +78,6 @@ export function nodeStatus(
     diskFailure: context.diskFailure,
     ...(degradation === null ? {} : { degraded: degradation }),
     ...(repeatedOutages === 0 ? {} : { outages: repeatedOutages }),
-    ...(tenantsIgnoringSelect.length === 0 ? {} : { tenantsIgnoringSelect }),
     ...(diskDamage === "" ? {} : { diskDamage }),
     ...(options.clientsFull?.() === true ? { clientsFull: true } : {}),
     ...(agents === undefined || Object.values(agents).every((value) => value === 0)

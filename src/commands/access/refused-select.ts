@@ -6,7 +6,6 @@ import { DATABASES } from "../../base/limits.ts";
 import type { ErrorReply } from "../../base/reply.ts";
 import { isTenantDatabase } from "../../machine/namespace.ts";
 import * as errors from "../error-replies.ts";
-import type { ServerPort } from "../server-port.ts";
 import type { Session } from "../session.ts";
 import type { CommandSpec } from "../spec.ts";
 
@@ -25,24 +24,14 @@ export function noteLogin(session: Session, db: number): void {
   session.isSelectRefused = hasSelected && isTenantDatabase(db);
 }
 
-/** Returns the ACL rules for the commands of a script, or undefined if it may run all of them. */
-export function scriptAccess({ access, isSelectRefused }: Session): string | undefined {
-  return isSelectRefused ? `${access?.text ?? "~* &* +@all"} -flushdb` : access?.text;
-}
-
-/**
- * Checks a command that follows a refused SELECT. Where earlier releases let an application work this way, only FLUSHDB
- * is rejected. Channels belong to no database in Redis, so they stay usable.
- */
-export function refusedSelectError(
-  { spec, usesData }: { readonly spec: CommandSpec; readonly usesData: boolean },
-  { db }: Session,
-  { tenants }: ServerPort,
-): ErrorReply | null {
-  if (usesData ? spec.group === "pubsub" : !ON_DATABASE.has(spec.name)) return null;
-  if (isTenantDatabase(db)) {
-    if (!tenants.mayIgnoreSelect(db)) return errors.SELECT_WAS_REFUSED;
-    tenants.noteIgnoredSelect(db);
-  }
-  return spec.name === "flushdb" ? errors.SELECT_WAS_REFUSED : null;
+/** Checks a command that follows a refused SELECT. Channels belong to no database in Redis, so they stay usable. */
+export function refusedSelectError({
+  spec,
+  usesData,
+}: {
+  readonly spec: CommandSpec;
+  readonly usesData: boolean;
+}): ErrorReply | null {
+  const usesDatabase = usesData ? spec.group !== "pubsub" : ON_DATABASE.has(spec.name);
+  return usesDatabase ? errors.SELECT_WAS_REFUSED : null;
 }

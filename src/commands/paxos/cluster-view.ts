@@ -190,12 +190,6 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
           ({ node }) =>
             `node ${node} has reached maxclients; look for leaked connections, or raise --maxclients and the open-file limit`,
         ),
-      ...[
-        ...new Set(statuses.flatMap(({ tenantsIgnoringSelect = [] }) => tenantsIgnoringSelect)),
-      ].map(
-        (tenant) =>
-          `a client of tenant ${tenant} has ignored a refused SELECT in the last hour, and shares database 0 with the tenant's locks; remove the database number from its URL`,
-      ),
       ...statuses.flatMap(saturationWarnings),
       ...statuses.flatMap(slowScriptWarnings),
       ...agentWarnings(nodes),

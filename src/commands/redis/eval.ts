@@ -1,5 +1,4 @@
 /** EVAL, EVALSHA, EVAL_RO and EVALSHA_RO. A script runs in the group that owns its keys. */
-import { scriptAccess } from "../access/refused-select.ts";
 import { parseInteger } from "../arguments.ts";
 import * as errors from "../error-replies.ts";
 import type { Plan } from "../plan.ts";
@@ -32,7 +31,7 @@ function planEval(args: readonly string[], session: Session, server: ServerPort,
     keys: args.slice(3, keysEnd),
     args: args.slice(keysEnd),
     readOnly: form.readOnly,
-    access: scriptAccess(session),
+    access: session.access?.text,
   };
 }
 

@@ -1,7 +1,4 @@
 /** Implements `TenantPort`: the settings of the tenants, and their usage. */
-import type { Millis } from "../../base/ids.ts";
-import { IGNORED_SELECT_SHOWN_MS } from "../../base/limits.ts";
-import type { Clock } from "../../base/ports.ts";
 import type { TenantPort } from "../../commands/server-port.ts";
 import type { FlowStatistics, StoredUsage, TenantUsage } from "../../commands/statistics.ts";
 import type { Catalog } from "../../group/catalog.ts";
@@ -16,7 +13,6 @@ interface TenantSettings {
   readonly name: string;
   readonly rate: number;
   readonly nxWait: ReturnType<TenantPort["nxWait"]>;
-  readonly mayIgnoreSelect: boolean;
 }
 
 const NO_NX_WAIT = { waitMs: null, keys: null };
@@ -25,9 +21,6 @@ export class Tenants implements TenantPort {
   readonly #source: TenantSource;
   readonly #traffic: Pick<TenantTraffic, "load" | "flows">;
   readonly #held: (db: number) => StoredUsage;
-  readonly #clock: Pick<Clock, "monotonicMs">;
-  /** By database. */
-  readonly #ignoredSelectAtMs = new Map<number, Millis>();
   #isStale = true;
   readonly #limits = new Map<number, TenantSettings>();
 
@@ -35,7 +28,6 @@ export class Tenants implements TenantPort {
   constructor(
     source: TenantSource,
     parts: {
-      readonly clock: Pick<Clock, "monotonicMs">;
       readonly events: Pick<EventSource, "subscribe">;
       readonly traffic: Pick<TenantTraffic, "load" | "flows">;
       readonly held: (db: number) => StoredUsage;
@@ -43,7 +35,6 @@ export class Tenants implements TenantPort {
   ) {
     this.#source = source;
     this.#traffic = parts.traffic;
-    this.#clock = parts.clock;
     this.#held = parts.held;
     parts.events.subscribe({ kinds: ["record", "gap"], group: 0, stage: "invalidate" }, () => {
       this.#isStale = true;
@@ -56,22 +47,6 @@ export class Tenants implements TenantPort {
 
   nxWait(db: number): TenantSettings["nxWait"] {
     return this.#limitOf(db)?.nxWait ?? NO_NX_WAIT;
-  }
-
-  mayIgnoreSelect(db: number): boolean {
-    return this.#limitOf(db)?.mayIgnoreSelect === true;
-  }
-
-  noteIgnoredSelect(db: number): void {
-    this.#ignoredSelectAtMs.set(db, this.#clock.monotonicMs());
-  }
-
-  ignoringSelect(): readonly string[] {
-    const sinceMs = this.#clock.monotonicMs() - IGNORED_SELECT_SHOWN_MS;
-    return [...this.#ignoredSelectAtMs].flatMap(([db, atMs]) => {
-      const tenant = this.#limitOf(db);
-      return atMs > sinceMs && tenant?.mayIgnoreSelect === true ? [tenant.name] : [];
-    });
   }
 
   exist(): boolean {
@@ -118,8 +93,7 @@ export class Tenants implements TenantPort {
       const rate = Number(record.get("rate") ?? Infinity);
       const waitMs = record.has("nxwait") ? Number(record.get("nxwait")) : null;
       const nxWait = { waitMs, keys: record.get("nxwaitkeys") ?? null };
-      const mayIgnoreSelect = record.get("select") !== "strict";
-      this.#limits.set(databaseOf(record), { name, rate, nxWait, mayIgnoreSelect });
+      this.#limits.set(databaseOf(record), { name, rate, nxWait });
     }
   }
 }
