@@ -27,6 +27,7 @@ const NAMES = [
   "step-limit",
   "tenant-usage",
   "level-hold",
+  "arrivals",
 ] as const;
 
 export type DocumentName = (typeof NAMES)[number];

@@ -27,6 +27,7 @@ import {
 import { RECEIPT_ROW, WAIT_RECEIPT_ROW } from "./receipts/receipt.ts";
 import { REPLY_WINDOW_ROW } from "./reply-window.ts";
 import { SCRIPT_ROW, TENANT_SCRIPT_ROW } from "./script-cache.ts";
+import { DELETIONS_ROW } from "./watch/deletion-log.ts";
 
 export type { StoredReply } from "./reply-content.ts";
 
@@ -57,6 +58,7 @@ export const ROW_FORMATS = {
   "leased-hash": LEASED_HASH_ROW,
   receipt: RECEIPT_ROW,
   "wait-receipt": WAIT_RECEIPT_ROW,
+  deletions: DELETIONS_ROW,
 } as const;
 
 export type StateRow = ReturnType<(typeof ROW_FORMATS)[keyof typeof ROW_FORMATS]>;

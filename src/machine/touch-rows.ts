@@ -48,6 +48,7 @@ export function* touchAllRows(state: MachineState): Generator<number, void, void
   state.scripts.touchAll();
   state.replyWindows.touchAll();
   keyspace.receipts.touchAll();
+  keyspace.missingKeys.deletions.touchAll();
   keyspace.documents.touchAll();
   // The rows of flushed databases count as stored until checkpoints have deleted them.
   while (keyspace.checkpoint.leftoversSize > 0) yield Infinity;

@@ -29,9 +29,7 @@ export function executeTransaction(
 ): Reply {
   // Reads, which only the leader runs, have also added to this counter.
   keyspace.scanned = 0;
-  const hasChanged = ({ db, key, version }: WatchedKey): boolean =>
-    versionOf(keyspace, db, key) !== version;
-  if (watched.some(hasChanged)) return NIL_ARRAY;
+  if (watched.length > 0 && hasChanged(keyspace, watched)) return NIL_ARRAY;
   let room = TRANSACTION_REPLY_BYTES_MAX;
   let isFull = false;
   const canRollBack = keyspace.undo.records !== null;
@@ -61,4 +59,14 @@ export function executeTransaction(
     }
   }
   return replies;
+}
+
+function hasChanged(keyspace: Keyspace, watched: readonly WatchedKey[]): boolean {
+  const { missingKeys } = keyspace;
+  const missing: WatchedKey[] = [];
+  for (const one of watched) {
+    if (missingKeys.isVersion(one.version)) missing.push(one);
+    else if (versionOf(keyspace, one.db, one.key) !== one.version) return true;
+  }
+  return missingKeys.mayHaveExisted(missing);
 }

@@ -115,9 +115,10 @@ const NEWER: readonly MeantDifference[] = [
 /** Features that Paxlock omits or limits. */
 const NARROWER: readonly MeantDifference[] = [
   {
-    title: "`WATCH` on a nonexistent key does not notice if the key is created and deleted again.",
-    reason: "`WATCH` compares version numbers, and a missing key has none.",
-    applies: (pair) => isCalled(pair, "exec") && /^(\*-1|_)\r\n$/.test(pair.theirs),
+    title:
+      "`EXEC` can [abort needlessly](#watch) if a watched key was missing at the time of `WATCH`.",
+    reason: "Paxlock remembers a limited number of deletions, as hashes of their keys.",
+    applies: NEVER,
     example: [],
   },
   {

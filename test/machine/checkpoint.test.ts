@@ -31,33 +31,29 @@ suite("machine/checkpoint", (test) => {
     assert.is(rig.machine.checkpoints.dirtyRows(), 0);
 
     rig.apply(set("d", "new"), append("b", "y"), many("delete", "a"), set("c", "z"));
-    assert.is(rig.machine.checkpoints.dirtyRows(), 4);
+    assert.is(rig.machine.checkpoints.dirtyRows(), 5);
     const { changed, removed, meta } = rig.machine.checkpoints.take();
 
     assert.equal(
-      changed.map((row) => (row.kind === "string" ? [row.row, row.key, row.value] : [])),
-      [
-        [2, "b", "xy"],
-        [3, "c", "z"],
-        [4, "d", "new"],
-      ],
+      changed.map((row) => (row.kind === "string" ? [row.row, row.key, row.value] : [row.kind])),
+      [[2, "b", "xy"], [3, "c", "z"], [4, "d", "new"], ["deletions"]],
     );
     assert.equal(removed, [1]);
     assert.is(meta.nowMs, rig.nowMs);
-    assert.is(meta.nextRow, 5);
+    assert.is(meta.nextRow, 6);
     assert.is(meta.tokenCounter, 6);
     rig.apply(many("delete", "d", "b"));
     assert.equal(rig.machine.checkpoints.take().removed, [2, 4]);
   });
 
-  test("a lock that comes and goes between two checkpoints costs no row", () => {
+  test("locks that come and go between two checkpoints cost only a row of the deletion log", () => {
     const rig = new Rig();
     rig.apply(lock("a", "me", 50), many("delete", "a"), lock("b", "me", 5));
     rig.pass(6).apply();
 
-    assert.is(rig.machine.checkpoints.dirtyRows(), 0);
+    assert.is(rig.machine.checkpoints.dirtyRows(), 1);
     const { changed, removed } = rig.machine.checkpoints.take();
-    assert.equal([changed, removed], [[], []]);
+    assert.equal([changed.map(({ kind }) => kind), removed], [["deletions"], []]);
   });
 
   test("a large hash counts as many rows, whatever has changed in it", () => {
@@ -74,7 +70,7 @@ suite("machine/checkpoint", (test) => {
 
     assert.is(rig.machine.checkpoints.dirtyRows(), 501);
     rig.apply(many("delete", "h"));
-    assert.is(rig.machine.checkpoints.dirtyRows(), 1);
+    assert.is(rig.machine.checkpoints.dirtyRows(), 2, "the hash and the deletion log");
   });
 
   test("an entry that changes only the time results in a checkpoint without rows", () => {
@@ -166,7 +162,7 @@ suite("machine/checkpoint", (test) => {
       total,
     );
     assert.ok(portions.length >= 3 && Math.max(...portions) <= CHECKPOINT_LEFTOVERS_MAX);
-    assert.is(disk.rows.size, 1);
+    assert.is(disk.rows.size, 2, "the new key and the deletion log");
   });
 
   test("a machine restored during the cleanup after a flush deletes the remaining rows", () => {
@@ -176,7 +172,7 @@ suite("machine/checkpoint", (test) => {
     disk.write(rig.machine);
     rig.apply({ kind: "flush", db: 0 }, set("d", "4"));
     disk.write(rig.machine, 1);
-    assert.is(disk.rows.size, 3);
+    assert.is(disk.rows.size, 4);
 
     const restored = disk.restore();
 
@@ -184,8 +180,8 @@ suite("machine/checkpoint", (test) => {
     assert.is(disk.write(restored, 1).removed.length, 1);
     disk.write(restored);
     assert.equal(
-      disk.sorted().map(({ row }) => row),
-      [4],
+      disk.sorted().map(({ kind }) => kind),
+      ["deletions", "string"],
     );
   });
 

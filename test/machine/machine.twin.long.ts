@@ -117,6 +117,7 @@ class Run {
     this.#log = [];
     const { meta } = this.#disk;
     const live = this.#disk.sorted().filter((row) => {
+      if (row.kind === "deletions") return true;
       const db = row.kind === "string" ? meta?.flushedBelow[row.db] : meta?.scriptsFlushedBelow;
       return row.row >= (db ?? 0);
     });

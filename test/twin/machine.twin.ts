@@ -10,6 +10,7 @@ import { SCRIPT_BODY_NEEDED } from "../../src/machine/error-replies.ts";
 import type { LockKeyOperation, LockOperation } from "../../src/machine/locks/lock-operation.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { isWrite } from "../../src/machine/operations/table.ts";
+import { encodeMark, markOfKey } from "../../src/machine/receipts/key-marks.ts";
 import type { ScriptRow } from "../../src/machine/script-cache.ts";
 import type { StateRow } from "../../src/machine/state.ts";
 import type { Program } from "../machine/machine-fixture.ts";
@@ -19,6 +20,7 @@ import { isInternal } from "./internal-operations.ts";
 
 type StringRow = Extract<StateRow, { kind: "string" }>;
 type Key = { -readonly [Field in keyof StringRow]: StringRow[Field] };
+type DeletionsRow = Extract<StateRow, { kind: "deletions" }>;
 
 interface State {
   nowMs: number;
@@ -26,6 +28,7 @@ interface State {
   tokenCounter: number;
   keys: Key[];
   scripts: ScriptRow[];
+  deletions: DeletionsRow[];
 }
 
 interface TwinLimits {
@@ -65,7 +68,9 @@ export class MachineTwin {
   /** The running script, which is judged when it ends. */
   #script: { bytes: number; removed: Key[]; isOverdrawn: boolean } | null = null;
   readonly #limits: TwinLimits;
-  #state: State = { nowMs: 0, nextRow: 1, tokenCounter: 0, keys: [], scripts: [] };
+  #state: State = { nowMs: 0, nextRow: 1, tokenCounter: 0, keys: [], scripts: [], deletions: [] };
+  /** The keys that the running script has deleted or flushed. They are logged if it is kept. */
+  #unlogged: Key[] = [];
   #nowMs = 0;
   #wallMs = 0;
   #reading = false;
@@ -96,7 +101,8 @@ export class MachineTwin {
 
   /** All rows, in order of row id. */
   rows(): StateRow[] {
-    return [...this.#state.keys, ...this.#state.scripts].sort((a, b) => a.row - b.row);
+    const { keys, scripts, deletions } = this.#state;
+    return [...keys, ...scripts, ...deletions].sort((a, b) => a.row - b.row);
   }
 
   #begin(clock: { nowMs: number; wallMs: number }, reading: boolean): void {
@@ -158,6 +164,22 @@ export class MachineTwin {
   #remove(gone: Key): void {
     this.#script?.removed.push(gone);
     this.#state.keys = this.#state.keys.filter((key) => key !== gone);
+    this.#logDeletion(gone);
+  }
+
+  /** Each row has 256 marks of one database. No run is long enough to fill the log. */
+  #logDeletion(gone: Key): void {
+    if (this.#script !== null) return void this.#unlogged.push(gone);
+    const { deletions } = this.#state;
+    const mark = encodeMark(markOfKey(gone.db, gone.key));
+    const own = deletions.filter(({ database }) => database === gone.db);
+    const last = own.at(-1);
+    if (last !== undefined && last.marks.length < 256 * mark.length) {
+      deletions[deletions.indexOf(last)] = { ...last, marks: last.marks + mark };
+      return;
+    }
+    const [row, first] = [this.#state.nextRow++, 256 * own.length];
+    deletions.push({ kind: "deletions", row, database: gone.db, first, marks: mark });
   }
 
   #find(db: number, name: string): Key | undefined {
@@ -271,6 +293,8 @@ export class MachineTwin {
       case "flush": {
         const { db } = operation;
         const stays = (key: Key): boolean => db !== null && key.db !== db;
+        const gone = this.#state.keys.filter((key) => !stays(key));
+        for (const key of gone.sort((a, b) => a.db - b.db || a.row - b.row)) this.#logDeletion(key);
         this.#state.keys = this.#state.keys.filter(stays);
         return OK;
       }
@@ -513,7 +537,11 @@ export class MachineTwin {
       script.isOverdrawn && this.bytes() > Math.max(script.bytes, this.#limits.stateBytesMax);
     const isFull =
       program.end === "done" && isOver && !this.#isRelease(script.removed, before.nextRow);
-    if (program.end === "done" && !isFull) return replies;
+    const unlogged = this.#unlogged.splice(0);
+    if (program.end === "done" && !isFull) {
+      for (const key of unlogged) this.#logDeletion(key);
+      return replies;
+    }
     this.#state = before;
     if (isFull) return errorReply(`${FULL.text}; the script was rolled back`);
     return { kind: "error", text: "ERR script broke a bound" };

@@ -575,6 +575,7 @@ const rowFields: {
       claimant: recordOf({ ...startFields, request: row }),
     }),
   },
+  deletions: { row, database: keyFields.db, first: row, marks: text },
   "lost-session": { row, session: text, deadlineMs: time },
   sequence: {
     ...{ row, version: row, ...keyFields, owner: text, id: text, number: row, deadlineMs: time },

@@ -16,6 +16,7 @@ interface Host {
   readonly quotas: TenantQuotas;
   readonly votes: { undone(): void };
   readonly collections: { forget(): void };
+  readonly missingKeys: { kept(records: readonly UndoRecord[]): void };
 }
 
 export class UndoTracker {
@@ -57,6 +58,7 @@ export class UndoTracker {
 
   /** Keeps the changes since {@link begin}. */
   keep(): void {
+    if (this.journal !== null) this.#host.missingKeys.kept(this.journal.records);
     this.journal = null;
   }
 

@@ -12,6 +12,7 @@ import type { MovedFreeze } from "../restore/restore-state.ts";
 import type { RowFields, RowFormat } from "../row-fields.ts";
 import type { StateRow } from "../state.ts";
 import { ROW_FORMATS } from "../state.ts";
+import type { SlotHistory } from "../watch/arrivals.ts";
 
 /** The rows that belong to keys, and the sessions that those rows refer to. */
 export type PacketRow = Exclude<
@@ -26,6 +27,7 @@ export type PacketRow = Exclude<
       | "element-answer"
       | "document"
       | "history"
+      | "deletions"
       | "lost-session";
   }
 >;
@@ -84,6 +86,8 @@ export interface PacketHead {
   readonly holds?: readonly MovedFreeze[] | undefined;
   /** The receipts and horizons of the moved slots [S1]. Absent if there are none. */
   readonly receipts?: MovedReceipts | undefined;
+  /** Lets the versions of missing keys survive the move [W2]. Absent below the feature `missingKeyVersions`. */
+  readonly slotHistory?: SlotHistory | undefined;
   /** The names and fields of all tenants. A group without slots may have missed changes to them. */
   readonly tenants: readonly (readonly [string, readonly (readonly [string, string])[]])[];
 }

@@ -72,7 +72,7 @@ export function markOfSlot(slot: KeySlot): number {
 }
 
 export function encodeMark(mark: number): KeyMarks {
-  const slot = Math.floor(mark / HASHES);
+  const slot = slotOfMark(mark);
   const hash = mark & (HASHES - 1);
   return String.fromCharCode(
     slot >> 16,
@@ -82,6 +82,18 @@ export function encodeMark(mark: number): KeyMarks {
     (hash >> 8) & 0xff,
     hash & 0xff,
   );
+}
+
+/** The inverse of {@link encodeMark}, for any number of marks. */
+export function decodeMarks(marks: string): number[] {
+  const decoded: number[] = [];
+  for (let at = 0; at < marks.length; at += MARK_BYTES)
+    decoded.push(read24(marks, at) * HASHES + read24(marks, at + 3));
+  return decoded;
+}
+
+export function slotOfMark(mark: number): KeySlot {
+  return Math.floor(mark / HASHES);
 }
 
 function read24(marks: KeyMarks, at: number): number {

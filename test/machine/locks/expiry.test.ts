@@ -217,7 +217,10 @@ suite("machine/locks/ends", (test) => {
 
     assert.is(rig.read({ kind: "lock-info", db: 0, key: "k" }), null);
     assert.is(rig.machine.inspect.stateBytes, empty);
-    assert.is(rig.machine.checkpoints.dirtyRows(), 0);
+    assert.equal(
+      rig.machine.checkpoints.take().changed.map(({ kind }) => kind),
+      ["deletions"],
+    );
     assert.is(rig.machine.inspect.nextDeadlineMs(), null);
   });
 });

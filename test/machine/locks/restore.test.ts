@@ -155,7 +155,7 @@ suite(
         [restored, other],
       ] as const) {
         while (one.checkpoints.dirtyRows() > 0) its.write(one, 3);
-        assert.is(its.rows.size, 2);
+        assert.is(its.rows.size, 3, "the new lock, its holder and the deletion log");
         assert.is(its.restore().digest(), machine.digest());
       }
     });
