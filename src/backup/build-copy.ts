@@ -13,6 +13,7 @@ import { pendingAbandons } from "../machine/abandon/records.ts";
 import { identityOf, rosterOf } from "../machine/cluster-identity.ts";
 import type { ClusterMap } from "../machine/cluster-map.ts";
 import { decodeMap, foundedGroups } from "../machine/cluster-map.ts";
+import { REPLAY_FLOOR } from "../machine/frozen-machine.ts";
 import type { PacketRow } from "../machine/moves/packet.ts";
 import { decodePacket } from "../machine/moves/packet.ts";
 import { isTenantDatabase } from "../machine/namespace.ts";
@@ -36,7 +37,7 @@ export interface CopySource {
   readonly foundingGroups: number;
   /** See {@link ClusterCopy.address}. */
   readonly address?: string;
-  /** At most one per group. Group 0 is required. */
+  /** At most one per group. Group 0 is required. Old snapshots must have been migrated. */
   readonly snapshots: readonly GroupSnapshot[];
   /**
    * Other replicas, of which only the leases count [R1]. The longest log may be that of a deposed leader, which lacks
@@ -109,7 +110,7 @@ function combine(source: CopySource): ClusterCopy {
     unclaimed = unclaimed.without(slots);
   }
   const level = Math.max(...heads.map((head) => head.level));
-  const contents = countContents(parts, Math.min(...heads.map((head) => head.level)));
+  const contents = countContents(parts);
   const namespaces = [...contents.values()];
   const wallMs = Math.min(...heads.map((head) => head.wallMs));
   const missingGroups = ownGroups(map).filter((id) => !heads.some((head) => head.id === id));
@@ -122,7 +123,7 @@ function combine(source: CopySource): ClusterCopy {
   const leases = namespaces.concat(
     others.flatMap((snapshot) => {
       const group = new GroupContents(snapshot, foundingGroups);
-      return [...countContents(claimsOf(group), group.head.level).values()];
+      return [...countContents(claimsOf(group)).values()];
     }),
   );
   return {
@@ -196,7 +197,6 @@ function claimsOf(contents: GroupContents): Claim[] {
     ...{ group, slots, tenants, nextRow, tokenEpoch, tokenCounter, lockVersion },
     nowMs: meta.nowMs,
     freezeMs: freezeLeftMs(decodeRestoreState(documents.get("recovery") ?? "").holds, meta.nowMs),
-    redlockQuorum: Number(documents.get("redlock-quorum")) || undefined,
     rows: (wanted) => contents.rows(wanted?.needsStrings),
   };
   const text = documents.get("packet") ?? "";
@@ -205,6 +205,7 @@ function claimsOf(contents: GroupContents): Claim[] {
   const inTransit: Claim = {
     ...owned,
     slots: new KeySlots(packet.slots),
+    hasUnmarkedLocks: head.level < REPLAY_FLOOR,
     tenants: new Map(packet.tenants.map(([name, fields]) => [name, new Map(fields)])),
     nowMs: packet.nowMs,
     freezeMs: freezeLeftMs(packet.holds ?? [], packet.nowMs),

@@ -25,7 +25,11 @@ export interface GroupSnapshot {
   /** By ascending row id. It is iterated several times. */
   readonly rows: Iterable<RowWrite>;
   readonly omission?: Omission;
+  /** The level at which the state was written, if the frozen machine has raised it since. */
+  readonly oldLevel?: number | undefined;
 }
+
+export type Checkpoint = Pick<GroupSnapshot, "appliedIndex" | "meta" | "rows" | "oldLevel">;
 
 /** The end of a survivor's log that a copy leaves out, because its first entry is missing or cannot be applied [R4]. */
 export interface Omission {
@@ -46,6 +50,7 @@ export interface CopiedGroup {
   readonly appliedIndex: LogIndex;
   /** See {@link GroupSnapshot.wallMs}. */
   readonly wallMs: WallMillis;
+  /** The level at which the state was written. */
   readonly level: number;
   readonly tokenEpoch: number;
   readonly tokenCounter: number;
@@ -57,11 +62,13 @@ export interface CopiedGroup {
 /** The slots of one group, or of one transfer between groups. Row ids and times are comparable only within a part. */
 export interface CopyPart extends Pick<
   PacketHead,
-  "nowMs" | "nextRow" | "tokenEpoch" | "tokenCounter" | "lockVersion" | "redlockQuorum"
+  "nowMs" | "nextRow" | "tokenEpoch" | "tokenCounter" | "lockVersion"
 > {
   /** The group that owned or sent the slots. */
   readonly group: GroupId;
   readonly slots: KeySlots;
+  /** True for the packet of an old state, whose rows a migration leaves as they are. Any collection may be a lock. */
+  readonly hasUnmarkedLocks?: boolean;
   /**
    * Decodes the rows of these slots and all sessions of the part, by ascending row id. Each call returns new objects.
    * Keys that were flushed, or belong to a deleted tenant, are left out. Overdue keys are not. A caller that needs
@@ -127,6 +134,10 @@ export function isPartial({ missingGroups, missingSlots }: ClusterCopy): boolean
 /** A copy cannot be read. The message is one line for an operator, and does not name the file. */
 export class CopyError extends Error {
   override readonly name = "CopyError";
+}
+
+export function damagedGroup(id: GroupId, reason: string): CopyError {
+  return new CopyError(`the data of group ${id} is damaged: ${reason}`);
 }
 
 /** Runs `read`, and reports data that it cannot interpret as a {@link CopyError}. */

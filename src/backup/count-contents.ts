@@ -1,7 +1,6 @@
 /** Counts the keys and locks of a copy, and finds the longest lease of each namespace. */
 import type { Millis } from "../base/ids.ts";
 import { namespaceOf } from "../base/key-slots.ts";
-import { FEATURES } from "../machine/feature-level.ts";
 import { decodeLease } from "../machine/keyspace/field-leases.ts";
 import type { ItemRow } from "../machine/keyspace/item.ts";
 import { isItemRow, NO_TOKEN_EPOCH } from "../machine/keyspace/item.ts";
@@ -19,10 +18,7 @@ interface Counts {
   delayMs: Millis;
 }
 
-export function countContents(
-  parts: readonly CopyPart[],
-  level: number,
-): ReadonlyMap<number, NamespaceContents> {
+export function countContents(parts: readonly CopyPart[]): ReadonlyMap<number, NamespaceContents> {
   const byNamespace = new Map<number, Counts>();
   for (const part of parts) {
     for (const row of part.rows()) {
@@ -32,7 +28,7 @@ export function countContents(
       byNamespace.set(namespace, counts);
       if (isItemRow(row)) {
         counts.keys += 1;
-        if (!isLock(row, level)) continue;
+        if (!isLock(row, part)) continue;
         // Redlock votes are counted once, as the lock that they form.
         if (!isRedlockDatabase(row.db)) counts.locks += 1;
       }
@@ -48,12 +44,11 @@ export function countContents(
   );
 }
 
-function isLock(row: ItemRow, level: number): boolean {
+function isLock(row: ItemRow, { hasUnmarkedLocks = false }: CopyPart): boolean {
   if (row.kind === "string") return row.tokenEpoch !== NO_TOKEN_EPOCH;
   if (row.kind === "leased-hash")
     return row.holds.length > 0 || row.leases.some((text) => text !== "");
-  // Lower feature levels do not mark the collections that are locks.
-  return row.kind === "collection-lock" || (level < FEATURES.lockView && row.deadlineMs !== 0);
+  return row.kind === "collection-lock" || (hasUnmarkedLocks && row.deadlineMs !== 0);
 }
 
 function leaseOf(row: PacketRow, nowMs: Millis): Millis {

@@ -2,6 +2,7 @@
 import { ByteReader } from "../base/bytes.ts";
 import { crc32c } from "../base/crc32c.ts";
 import type { GroupId } from "../base/ids.ts";
+import type { NewFrozenMachine } from "../machine/frozen-machine.ts";
 import { rowsOfBlocks } from "../wire/row-blocks.ts";
 import { buildCopy } from "./build-copy.ts";
 import type { ClusterCopy, GroupSnapshot } from "./copy.ts";
@@ -19,6 +20,7 @@ import {
   MAGIC,
 } from "./file-format.ts";
 import { checkLevel } from "./group-contents.ts";
+import { migrateSnapshot } from "./migrate.ts";
 
 /** Far above the largest frame that a backup has. It limits what a crafted file can make the reader allocate. */
 const FRAME_BYTES_MAX = 256 * 1024 * 1024;
@@ -30,6 +32,7 @@ interface StoredGroup {
 
 /** Keeps the rows in their encoded form, so it needs about as much memory as the file is long. */
 export class BackupReader {
+  readonly #frozenMachines: (foundingGroups: number) => NewFrozenMachine;
   readonly #groups = new Map<GroupId, StoredGroup>();
   #header: BackupHeader | null = null;
   /** The section that is being read, followed by its check. */
@@ -42,6 +45,10 @@ export class BackupReader {
   #check = 0;
   #frames = 0;
   #version = 0;
+
+  constructor(frozenMachines: (foundingGroups: number) => NewFrozenMachine) {
+    this.#frozenMachines = frozenMachines;
+  }
 
   /** Takes the next bytes of the file. Throws {@link CopyError}. */
   push(bytes: Uint8Array): void {
@@ -68,7 +75,10 @@ export class BackupReader {
     if (this.#expected !== "nothing" || this.#header === null) {
       throw new CopyError(`the backup is incomplete: it is cut off after ${size} bytes`);
     }
-    const snapshots = [...this.#groups.values()].map(({ snapshot }) => snapshot);
+    const newFrozen = this.#frozenMachines(this.#header.foundingGroups);
+    const snapshots = [...this.#groups.values()].map(({ snapshot }) =>
+      migrateSnapshot(snapshot, newFrozen),
+    );
     const copy = buildCopy({ ...this.#header, snapshots });
     if (!isPartial(copy) || this.#version === BACKUP_VERSION.partial) return copy;
     throw new CopyError("the backup is incomplete: it lacks some groups or hash slots");

@@ -13,7 +13,7 @@ import { COMMON } from "../machine/script-cache.ts";
 import type { MachineMeta, StateRow } from "../machine/state.ts";
 import { decodeGroupMeta, decodeStateRow, isStringRow } from "../wire/state-codec.ts";
 import type { ClusterCopy, CopiedGroup, GroupSnapshot } from "./copy.ts";
-import { CopyError } from "./copy.ts";
+import { CopyError, damagedGroup } from "./copy.ts";
 
 export class GroupContents {
   readonly meta: MachineMeta;
@@ -49,7 +49,8 @@ export class GroupContents {
       decodeOwnership(this.documents.get("ownership") ?? "") ??
       foundingOwnership(id, foundingGroups);
     this.slots = slots;
-    const { level, tokenEpoch, tokenCounter, nextRow } = meta;
+    const { tokenEpoch, tokenCounter, nextRow } = meta;
+    const level = snapshot.oldLevel ?? meta.level;
     const lockVersion = appliedIndex + facts.versionBase;
     this.head = { id, appliedIndex, wallMs, level, tokenEpoch, tokenCounter, nextRow, lockVersion };
   }
@@ -96,7 +97,7 @@ export class GroupContents {
   }
 
   #damaged(reason: string): CopyError {
-    return new CopyError(`the data of group ${this.#snapshot.id} is damaged: ${reason}`);
+    return damagedGroup(this.#snapshot.id, reason);
   }
 }
 

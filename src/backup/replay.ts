@@ -5,31 +5,29 @@
 import type { GroupId, LogIndex } from "../base/ids.ts";
 import { ApplyError } from "../machine/apply-error.ts";
 import type { Entry } from "../machine/entry.ts";
+import { REPLAY_FLOOR } from "../machine/frozen-machine.ts";
 import type { Machine } from "../machine/machine.ts";
 import type { Member } from "../paxos/members.ts";
 import { decodeMembers, isMembersValue } from "../paxos/members.ts";
 import { decodeEntry, entryFault, featureLevelOf } from "../wire/entry-codec.ts";
 import { decodeGroupMeta, decodeStateRow } from "../wire/state-codec.ts";
-import type { GroupSnapshot, Omission } from "./copy.ts";
-import { CopyError, interpreting } from "./copy.ts";
+import type { Checkpoint, Omission } from "./copy.ts";
+import { CopyError, damagedGroup, interpreting } from "./copy.ts";
 import { checkLevel } from "./group-contents.ts";
+import type { StoredGroup } from "./migrate.ts";
+import { changeMembers, isOld, migrate } from "./migrate.ts";
 import { RequestedLeases } from "./requested-leases.ts";
 
-export type Checkpoint = Pick<GroupSnapshot, "appliedIndex" | "meta" | "rows">;
-
-export interface Replay {
-  readonly id: GroupId;
+export interface Replay extends StoredGroup {
   readonly newMachine: (group: GroupId) => Machine;
-  readonly stored: Checkpoint | null;
-  /** Returns the entry at a log index after the checkpoint. */
-  readonly valueAt: (index: LogIndex) => Uint8Array;
-  readonly last: LogIndex;
   /** The ascending indexes of the entries after a gap that follows {@link last}. They may have been committed. */
   readonly afterGap?: readonly LogIndex[];
 }
 
 export interface Replayed {
   readonly machine: Machine;
+  /** The checkpoint from which the machine has started. For an old state, it is the result of the migration. */
+  readonly stored: Checkpoint | null;
   readonly members: readonly Member[];
   readonly omission?: Omission;
 }
@@ -37,23 +35,23 @@ export interface Replayed {
 /** Throws {@link CopyError}. */
 export function replay(job: Replay): Replayed {
   const { id, stored, valueAt, last } = job;
+  if (stored !== null && isOld(stored)) return replayOld(job);
   const machine = job.newMachine(id);
   let members = stored === null ? [] : interpreting(() => restore(machine, id, stored));
   for (let index = machine.appliedIndex + 1; index <= last; index += 1) {
     const value = valueAt(index);
-    checkLevel(featureLevelOf(value));
+    const level = featureLevelOf(value);
+    checkLevel(level);
+    if (value.length > 0 && Math.max(machine.level, level) < REPLAY_FLOOR) return replayOld(job);
     const changed = isMembersValue(value) ? decodeMembers(value) : null;
     const entry = value.length === 0 || changed !== null ? machine.gapEntry() : decodeEntry(value);
     if (entry !== null && contradicts(entry, machine)) {
-      return { machine, members, omission: omissionAfter(job, machine, null) };
+      return { machine, stored, members, omission: omissionAfter(job, machine, null) };
     }
     try {
       if (entry === null) throw new CopyError(`it cannot be read: ${entryFault(value)}`);
       machine.apply(entry, index);
-      if (changed === null) continue;
-      const before = members.length > 0 ? members : changed.filter(({ voter }) => voter);
-      machine.changeMembers(idsOf(before), idsOf(changed));
-      members = changed;
+      if (changed !== null) members = changeMembers(machine, members, changed);
     } catch (thrown) {
       const error =
         thrown instanceof ApplyError
@@ -65,8 +63,15 @@ export function replay(job: Replay): Replayed {
       return { ...before, omission: omissionAfter(job, before.machine, failure) };
     }
   }
-  if (job.afterGap?.[0] === undefined) return { machine, members };
-  return { machine, members, omission: omissionAfter(job, machine, null) };
+  if (job.afterGap?.[0] === undefined) return { machine, stored, members };
+  return { machine, stored, members, omission: omissionAfter(job, machine, null) };
+}
+
+function replayOld(job: Replay): Replayed {
+  const { checkpoint: stored, failure } = migrate(job);
+  if (failure === undefined) return replay({ ...job, stored });
+  const before = replay({ ...job, stored, last: stored.appliedIndex, afterGap: [] });
+  return { ...before, omission: omissionAfter(job, before.machine, failure) };
 }
 
 /** True if two leaders disagree about the time. The entry of one of them was then never committed, which is no bug. */
@@ -96,14 +101,9 @@ function omissionAfter(
   };
 }
 
-function idsOf(members: readonly Member[]): number[] {
-  return members.map(({ id }) => id);
-}
-
 /** Loads a checkpoint into a new machine, and returns its members. */
 function restore(machine: Machine, id: GroupId, stored: Checkpoint): readonly Member[] {
-  const damaged = (reason: string): CopyError =>
-    new CopyError(`the data of group ${id} is damaged: ${reason}`);
+  const damaged = (reason: string): CopyError => damagedGroup(id, reason);
   const meta = decodeGroupMeta(stored.meta);
   if (meta === null) throw damaged("its metadata cannot be read");
   checkLevel(meta.machine.level);

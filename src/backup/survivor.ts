@@ -8,15 +8,16 @@ import { present } from "../base/assert.ts";
 import { ByteWriter } from "../base/bytes.ts";
 import type { GroupId, LogIndex, WallMillis } from "../base/ids.ts";
 import { WINDOW_ENTRIES } from "../base/limits.ts";
-import type { AcceptedRecord, Recovery, RowWrite } from "../base/ports.ts";
+import type { AcceptedRecord, Recovery } from "../base/ports.ts";
+import { mergedRows } from "../base/stored-rows.ts";
 import type { Entry } from "../machine/entry.ts";
-import type { Machine } from "../machine/machine.ts";
 import { decodeEntry } from "../wire/entry-codec.ts";
 import { RowBlocks } from "../wire/row-blocks.ts";
 import { decodeGroupMeta, encodeGroupMeta, encodeRows } from "../wire/state-codec.ts";
 import type { CopySource } from "./build-copy.ts";
-import type { GroupSnapshot, Omission } from "./copy.ts";
-import { type Checkpoint, type Replay, replay } from "./replay.ts";
+import type { Checkpoint, GroupSnapshot, Omission } from "./copy.ts";
+import { isOld } from "./migrate.ts";
+import { type Replay, replay } from "./replay.ts";
 
 /** The accepted records of one group by log index. */
 type Log = ReadonlyMap<LogIndex, AcceptedRecord>;
@@ -27,7 +28,7 @@ type Log = ReadonlyMap<LogIndex, AcceptedRecord>;
  */
 export function survivorSnapshots(
   recovery: Recovery,
-  newMachine: (group: GroupId) => Machine,
+  machines: Pick<Replay, "newMachine" | "newFrozen">,
   obsolete: readonly AcceptedRecord[] = [],
 ): GroupSnapshot[] {
   const snapshots: GroupSnapshot[] = [];
@@ -47,9 +48,9 @@ export function survivorSnapshots(
     const valueAt = (index: LogIndex): Uint8Array =>
       present(log.get(index), "the log has the entry").value;
     const state =
-      stored !== null && last === storedIndex && afterGap.length === 0
+      stored !== null && last === storedIndex && afterGap.length === 0 && !isOld(stored)
         ? stored
-        : replayedCheckpoint({ id, newMachine, stored, valueAt, last, afterGap });
+        : replayedCheckpoint({ ...machines, id, stored, valueAt, last, afterGap });
     const members = decodeGroupMeta(state.meta)?.members.length ?? 0;
     const committed =
       members === 1 ? state.appliedIndex : committedThrough(log, storedIndex, state.appliedIndex);
@@ -148,26 +149,14 @@ function datingEntry(log: Log, committed: LogIndex, last: LogIndex): Entry | nul
 }
 
 function replayedCheckpoint(job: Replay): Omit<GroupSnapshot, "id" | "wallMs"> {
-  const { machine, members, omission } = replay(job);
+  const { machine, stored, members, omission } = replay(job);
   const { meta, changed, removed } = machine.checkpoints.take(Infinity);
-  const rows = merged(job.stored?.rows ?? [], encodeRows(changed, removed));
+  const rows = mergedRows(stored?.rows ?? [], encodeRows(changed, removed));
   return {
     appliedIndex: machine.appliedIndex,
     meta: encodeGroupMeta({ machine: meta, members }),
     rows: RowBlocks.of(rows, new ByteWriter()),
     ...(omission === undefined ? {} : { omission }),
+    ...(stored?.oldLevel === undefined ? {} : { oldLevel: stored.oldLevel }),
   };
-}
-
-/** Applies changes to rows. Both ascend by id, and so does the result. */
-function* merged(rows: Iterable<RowWrite>, changes: Iterable<RowWrite>): Generator<RowWrite> {
-  const iterator = rows[Symbol.iterator]();
-  let next = iterator.next();
-  for (const change of changes) {
-    for (; next.done !== true && next.value.row <= change.row; next = iterator.next()) {
-      if (next.value.row < change.row) yield next.value;
-    }
-    if (change.bytes !== null) yield change;
-  }
-  for (; next.done !== true; next = iterator.next()) yield next.value;
 }

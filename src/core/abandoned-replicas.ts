@@ -5,16 +5,18 @@
  *
  * The inbox drops all messages of an abandoned group, so its replica casts no more votes even before it has stopped.
  */
-import { type Checkpoint, contradicts, replay } from "../backup/replay.ts";
+import type { Checkpoint } from "../backup/copy.ts";
+import { contradicts, replay, type Replayed } from "../backup/replay.ts";
 import { RequestedLeases } from "../backup/requested-leases.ts";
 import { present } from "../base/assert.ts";
 import { ByteWriter } from "../base/bytes.ts";
 import type { GroupId, LogIndex } from "../base/ids.ts";
-import { SNAPSHOT_CHUNK_BYTES } from "../base/limits.ts";
-import { type DropMark, ReadFailure, type SnapshotView, type StoredRow } from "../base/ports.ts";
+import { type DropMark, ReadFailure, type SnapshotView } from "../base/ports.ts";
+import { rowsOf } from "../base/stored-rows.ts";
 import type { SurvivingReplica } from "../cluster/abandon/survivors.ts";
 import { ApplyError } from "../machine/apply-error.ts";
 import type { AbandonedGroup } from "../machine/cluster-map.ts";
+import { REPLAY_FLOOR } from "../machine/frozen-machine.ts";
 import type { Machine } from "../machine/machine.ts";
 import { isMembersValue } from "../paxos/members.ts";
 import type { GroupReplica } from "../replica/group-replica.ts";
@@ -115,27 +117,36 @@ export class AbandonedReplicas {
 
   #finalState(group: GroupReplica): Machine | undefined {
     const tail = acceptedTail(group);
+    const last = tail.at(-1)?.index ?? group.machine.appliedIndex;
+    const report = (first: LogIndex, reason: string): void =>
+      this.#context.onEvent({ kind: "left-out", group: group.id, first, last, reason });
+    // The group has lost its majority, so its own migration will never finish [U1].
+    if (group.machine.level < REPLAY_FLOOR) {
+      const { machine, omission } = this.#replay(group, last) ?? {};
+      if (typeof omission?.failure === "string") report(omission.first, omission.failure);
+      return machine;
+    }
     try {
       applyAll(group, tail);
       return group.machine;
     } catch (thrown) {
       if (!(thrown instanceof ApplyError)) throw thrown;
-      const { index: first, message: reason } = thrown;
-      const last = tail.at(-1)?.index ?? first;
-      this.#context.onEvent({ kind: "left-out", group: group.id, first, last, reason });
-      return this.#stateBefore(group, first);
+      report(thrown.index, thrown.message);
+      // No part of that entry may survive [R4].
+      return this.#replay(group, thrown.index - 1)?.machine;
     }
   }
 
-  /** Builds the state again without a partly applied entry [R4]. Returns undefined if the checkpoint is unreadable. */
-  #stateBefore({ id, paxos }: GroupReplica, index: LogIndex): Machine | undefined {
+  /** Builds the state again from the checkpoint. Returns undefined if the checkpoint is unreadable. */
+  #replay({ id, paxos }: GroupReplica, last: LogIndex): Replayed | undefined {
     const { storage, newMachine } = this.#replica.options;
     const valueAt = (at: LogIndex): Uint8Array =>
       present(paxos.acceptedAt(at), "the log after the checkpoint is kept");
     try {
       const view = storage.openSnapshot(id);
       const stored = view === null ? null : readCheckpoint(view);
-      return replay({ id, newMachine, stored, valueAt, last: index - 1 }).machine;
+      const newFrozen = () => this.#replica.newFrozen(id);
+      return replay({ id, newMachine, newFrozen, stored, valueAt, last });
     } catch (thrown) {
       if (!(thrown instanceof ReadFailure)) throw thrown;
       return undefined;
@@ -162,18 +173,11 @@ function applyAll({ id, machine }: GroupReplica, tail: readonly Accepted[]): voi
 
 /** Throws a {@link ReadFailure}. */
 function readCheckpoint(view: SnapshotView): Checkpoint {
-  function* rows(): Generator<StoredRow> {
-    for (;;) {
-      const page = view.next(SNAPSHOT_CHUNK_BYTES);
-      if (page.length === 0) return;
-      yield* page;
-    }
-  }
   try {
     return {
       appliedIndex: view.appliedIndex,
       meta: view.meta,
-      rows: RowBlocks.of(rows(), new ByteWriter()),
+      rows: RowBlocks.of(rowsOf(view), new ByteWriter()),
     };
   } finally {
     view.close();

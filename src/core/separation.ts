@@ -8,14 +8,21 @@
  */
 import type { GroupId, NodeId, LogIndex } from "../base/ids.ts";
 import type { Lineage } from "../base/lineage.ts";
+import type { StoredRow } from "../base/ports.ts";
+import { mergedRows } from "../base/stored-rows.ts";
 import { clusterIdOf } from "../cluster/status/status.ts";
 import type { ClusterMap, ForeignPart } from "../machine/cluster-map.ts";
+import type { Entry } from "../machine/entry.ts";
+import { REPLAY_FLOOR } from "../machine/frozen-machine.ts";
 import type { Machine } from "../machine/machine.ts";
 import { firstEntry, SPLIT_INDEX_GAP } from "../machine/split/seed.ts";
 import { foreignParts, partOfNode } from "../machine/split/sides.ts";
+import type { Member } from "../paxos/members.ts";
 import type { PaxosMessage } from "../paxos/messages.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { NodeContext } from "../router/node-context.ts";
+import { encodeEntry } from "../wire/entry-codec.ts";
+import type { SnapshotChunkMessage } from "../wire/peer-messages.ts";
 import { encodeGroupMeta, encodeStateRow } from "../wire/state-codec.ts";
 
 export interface SeparationHooks {
@@ -73,16 +80,33 @@ export class Separation {
     const seed = this.isSeceding ? group.machine.inspect.document("split-seed") : "";
     if (seed === "" || !this.#replica.mayInstall(0)) return;
     const { index, members, entry } = firstEntry(seed);
-    const machine = this.#hooks.newMachine(0);
-    machine.apply(entry, index);
-    const { meta, changed } = machine.checkpoints.take();
     this.#replica.fetchSnapshot(self, index, group);
     this.#replica.received(self, {
       ...{ kind: "snapshot-chunk", group: 0, transfer: 0, index: 0, last: true },
       appliedIndex: index,
+      ...this.#firstState(entry, index, members),
+    });
+  }
+
+  /** The other leaving nodes may have applied an old seed with an earlier release, and all must get the same state [U1]. */
+  #firstState(
+    entry: Entry,
+    index: LogIndex,
+    members: readonly Member[],
+  ): Pick<SnapshotChunkMessage, "meta" | "rows"> {
+    if (entry.level < REPLAY_FLOOR) {
+      const frozen = this.#replica.newFrozen(0);
+      frozen.apply(encodeEntry(entry), index, () => false);
+      const { meta, rows } = frozen.takeChanges(members);
+      return { meta, rows: [...mergedRows<StoredRow>([], rows)] };
+    }
+    const machine = this.#hooks.newMachine(0);
+    machine.apply(entry, index);
+    const { meta, changed } = machine.checkpoints.take();
+    return {
       meta: encodeGroupMeta({ machine: meta, members }),
       rows: changed.map((row) => ({ row: row.row, bytes: encodeStateRow(row) })),
-    });
+    };
   }
 
   /** True for a node of another cluster, whose link may not be closed yet. */

@@ -6,6 +6,7 @@ import { brotliDecompressSync } from "node:zlib";
 import { errorMessage } from "../base/error-message.ts";
 import type { GroupId } from "../base/ids.ts";
 import type { FrozenMachine, NewFrozenMachine } from "../machine/frozen-machine.ts";
+import { meteredLua } from "./load-lua.ts";
 import { METERED_PATH, originalPath, RUNS_FROM_SOURCES, sha256 } from "./lua/files.ts";
 import { type CompiledModule, wasm } from "./lua/wasm.ts";
 
@@ -31,29 +32,35 @@ interface Bundle {
 
 let loaded: ((group: GroupId, groups: number) => FrozenMachine) | undefined;
 
-/** `groups` is the number that the cluster was bootstrapped with. Call `loadLua` first, which builds a missing interpreter. */
+/** `groups` is the number that the cluster was bootstrapped with. */
 export function frozenMachines(groups: number): NewFrozenMachine {
   return (group) => (loaded ??= load())(group, groups);
 }
 
 /** Throws if the file is missing or damaged. */
-export function frozenSource(): Buffer {
-  return readPinned(FROZEN_PATH, SHA_256.source, brotliDecompressSync);
+export function frozenSource(path = FROZEN_PATH): Buffer {
+  return readPinned(path, SHA_256.source, () => brotliDecompressSync(readFileSync(path)));
 }
 
 function load(): NonNullable<typeof loaded> {
   const module = { exports: {} as Bundle };
   compileFunction(frozenSource().toString(), ["module"], { filename: NAME }).call(null, module);
   const bundle = module.exports;
-  const metered = new wasm.Module(readPinned(METERED_PATH, SHA_256.meteredLua));
-  const original = new wasm.Module(readPinned(originalPath(), SHA_256.originalLua));
+  const metered = new wasm.Module(readPinned(METERED_PATH, SHA_256.meteredLua, meteredLua));
+  const original = new wasm.Module(
+    readPinned(originalPath(), SHA_256.originalLua, (path) => readFileSync(path)),
+  );
   const scripts = bundle.newScripts((isMetered) => (isMetered ? metered : original));
   return (group, groups) => new bundle.FrozenMachine(group, groups, scripts);
 }
 
-function readPinned(path: string, hash: string, unpack = (bytes: Buffer) => bytes): Buffer {
+function readPinned<Bytes extends Uint8Array>(
+  path: string,
+  hash: string,
+  read: (path: string) => Bytes,
+): Bytes {
   try {
-    const bytes = unpack(readFileSync(path));
+    const bytes = read(path);
     if (sha256(bytes) !== hash) throw new Error("its SHA-256 is not the pinned one");
     return bytes;
   } catch (cause) {

@@ -5,9 +5,9 @@
  *
  * Installing any snapshot ends the migration. If that of a peer is below the floor too, the replica starts a new one.
  */
-import { assert, fail, present } from "../base/assert.ts";
+import { assert, fail } from "../base/assert.ts";
 import type { LogIndex, Millis, WallMillis } from "../base/ids.ts";
-import type { SnapshotView, StoredRow } from "../base/ports.ts";
+import type { SnapshotView, Storage, StoredRow } from "../base/ports.ts";
 import { mergedRows, rowsOf } from "../base/stored-rows.ts";
 import type { PeerContext } from "../group/context.ts";
 import { ApplyError } from "../machine/apply-error.ts";
@@ -16,7 +16,6 @@ import { REPLAY_FLOOR } from "../machine/frozen-machine.ts";
 import type { Member } from "../paxos/members.ts";
 import type { ApplyBacklog, Decided } from "./apply-backlog.ts";
 import type { GroupState } from "./group-state.ts";
-import type { ReplicaOptions } from "./options.ts";
 import type { SliceBudget } from "./slice-budget.ts";
 
 /** One step loads or applies this much. It takes a few milliseconds, so heartbeats stay on time. */
@@ -39,8 +38,9 @@ interface MigratedGroup extends Pick<GroupState, "id" | "paxos" | "machine" | "m
 }
 
 interface Parts {
-  readonly options: Pick<ReplicaOptions, "storage" | "newFrozen">;
+  readonly storage: Storage;
   readonly budget: SliceBudget;
+  newFrozen(): FrozenMachine;
   stampMs(): WallMillis;
   changeMembers(frozen: FrozenMachine, index: LogIndex, members: readonly Member[]): void;
   /** May do nothing, if another snapshot is being installed or the disk has failed. */
@@ -115,7 +115,7 @@ export class Migration {
     const { id, machine } = this.#group;
     const detail = `feature level ${machine.level}, log index ${this.appliedIndex}`;
     this.#context.onEvent({ kind: "migration", group: id, state: "begun", detail });
-    const frozen = present(this.#parts.options.newFrozen, "the node has a frozen machine")(id);
+    const frozen = this.#parts.newFrozen();
     const view = this.#openCheckpoint();
     assert(view === null || frozen.restoreMeta(view.meta), "the frozen machine reads old metadata");
     this.#stage = view === null ? { kind: "replaying", frozen } : { kind: "loading", frozen, view };
@@ -171,7 +171,7 @@ export class Migration {
   #openCheckpoint(): SnapshotView | null {
     if (!this.#hasCheckpoint) return null;
     const { id, machine } = this.#group;
-    const view = this.#parts.options.storage.openSnapshot(id);
+    const view = this.#parts.storage.openSnapshot(id);
     assert(view?.appliedIndex === machine.appliedIndex, "[U3] the old checkpoint is still stored");
     return view;
   }

@@ -18,6 +18,7 @@ import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
 import { moveOperation } from "../../src/machine/moves/move-steps.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { encodeGroupMeta, encodeStateRow } from "../../src/wire/state-codec.ts";
+import { frozenMachines } from "../../src/node/load-frozen.ts";
 import { placedWorld, restart } from "../cluster/placement/placed-world.ts";
 import { SplitWorld } from "../cluster/split/split-world.ts";
 import type { ClusterOptions } from "../replica/cluster-world.ts";
@@ -61,9 +62,13 @@ async function failureOf(work: Promise<unknown>): Promise<CommandFailed> {
   return thrown as CommandFailed;
 }
 
+function machines(groups: number): Parameters<typeof survivorSnapshots>[1] {
+  return { newMachine: (id) => newMachine(id, groups), newFrozen: frozenMachines(groups) };
+}
+
 function snapshotsOf(world: ClusterWorld, node: NodeId): GroupSnapshot[] {
   const recovery = world.node(node).disk.recovery();
-  return survivorSnapshots(recovery, (id) => newMachine(id, world.groupCount));
+  return survivorSnapshots(recovery, machines(world.groupCount));
 }
 
 function copyOf(world: ClusterWorld, snapshots: readonly GroupSnapshot[]): ClusterCopy {
@@ -502,7 +507,7 @@ suite(
       world.pass(1_000);
 
       const recovery = world.node(1).disk.recovery();
-      const [dated, undated] = survivorSnapshots(recovery, (id) => newMachine(id, 2), obsolete);
+      const [dated, undated] = survivorSnapshots(recovery, machines(2), obsolete);
 
       assert.ok((dated?.wallMs ?? 0) > writtenMs + 9_000, `${dated?.wallMs} and ${writtenMs}`);
       const wallMs = undated?.wallMs ?? 0;

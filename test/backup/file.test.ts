@@ -13,6 +13,7 @@ import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import type { StateRow } from "../../src/machine/state.ts";
 import { encodeBlock } from "../../src/wire/row-blocks.ts";
 import { encodeGroupMeta, encodeStateRow } from "../../src/wire/state-codec.ts";
+import { frozenMachines } from "../../src/node/load-frozen.ts";
 import { command } from "../cluster/split/split-world.ts";
 import { newMachine, setNx } from "../replica/world.ts";
 import { golden } from "../support/golden.ts";
@@ -93,7 +94,7 @@ suite("backup/file", (test) => {
 
   test("format 1 has its golden bytes, and they can be read in pieces of any size", () => {
     assert.equal(Buffer.concat(frames()).toString("hex"), file.toString("hex"));
-    const reader = new BackupReader();
+    const reader = new BackupReader(frozenMachines);
     for (const byte of file) reader.push(Uint8Array.of(byte));
 
     const copy = reader.finish();

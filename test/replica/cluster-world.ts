@@ -43,6 +43,7 @@ import type { PeerMessage } from "../../src/wire/peer-messages.ts";
 import { decodePeerBody } from "../../src/wire/peer-codec.ts";
 import { Answer, echoEngine, ManualClock, ManualScheduler, sessionIds } from "./world.ts";
 import type { Divergence } from "../../src/group/agreement.ts";
+import { frozenMachines } from "../../src/node/load-frozen.ts";
 
 const LINK_MS = 1;
 const DISK_MS = 1;

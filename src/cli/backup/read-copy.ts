@@ -5,6 +5,7 @@ import { createGunzip } from "node:zlib";
 import type { ClusterCopy } from "../../backup/copy.ts";
 import { CopyError } from "../../backup/copy.ts";
 import { BackupReader } from "../../backup/file-reader.ts";
+import { frozenMachines } from "../../node/load-frozen.ts";
 
 const GZIP_MAGIC = Buffer.of(0x1f, 0x8b);
 
@@ -55,7 +56,7 @@ async function naming<T>(source: string, read: () => T | Promise<T>): Promise<T>
 }
 
 async function readBackup(input: AsyncIterable<Buffer>): Promise<ClusterCopy> {
-  const reader = new BackupReader();
+  const reader = new BackupReader(frozenMachines);
   for await (const bytes of decompressed(input)) reader.push(bytes);
   return reader.finish();
 }

@@ -10,6 +10,7 @@ import { machineCommands } from "../../commands/machine-commands.ts";
 import { REDIS_VERSION } from "../../commands/redis/redis-version.ts";
 import { createLuaEngine } from "../../machine/script/engine.ts";
 import { foundingMember } from "../../node/cluster.ts";
+import { frozenMachines } from "../../node/load-frozen.ts";
 import { loadLua } from "../../node/load-lua.ts";
 import { newMachine } from "../../node/recovery.ts";
 import { isMembersValue } from "../../paxos/members.ts";
@@ -35,7 +36,7 @@ export async function readDirectories(
     const parts = { groups, scripts, commands: machineCommands };
     const snapshots = survivorSnapshots(
       folder.recovery,
-      (id) => newMachine(parts, id),
+      { newMachine: (id) => newMachine(parts, id), newFrozen: frozenMachines(groups) },
       checkpointedEntries(folder),
     );
     const source = { clusterId, foundingGroups: groups, snapshots };

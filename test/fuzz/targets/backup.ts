@@ -12,6 +12,7 @@ import { ByteWriter } from "../../../src/base/bytes.ts";
 import { copySummary } from "../../../src/cli/backup/summary.ts";
 import { writeOperation } from "../../../src/machine/operations/table.ts";
 import { encodeStateRow } from "../../../src/wire/state-codec.ts";
+import { frozenMachines } from "../../../src/node/load-frozen.ts";
 import { Group } from "../../machine/moves/move-rig.ts";
 import { fixedSamples } from "../checksums.ts";
 import type { FuzzTarget } from "../target.ts";
@@ -44,7 +45,7 @@ function restore(copy: ClusterCopy): void {
 
 export const fuzz: FuzzTarget["fuzz"] = (input) => {
   unlessRejected([CopyError], () => {
-    const reader = new BackupReader();
+    const reader = new BackupReader(frozenMachines);
     reader.push(input);
     const copy = reader.finish();
     copySummary(copy);

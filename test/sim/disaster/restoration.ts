@@ -10,6 +10,7 @@ import type { Prng } from "../../../src/base/prng.ts";
 import { machineCommands } from "../../../src/commands/machine-commands.ts";
 import { ownGroups } from "../../../src/machine/split/sides.ts";
 import { newMachine } from "../../../src/node/recovery.ts";
+import { frozenMachines } from "../../../src/node/load-frozen.ts";
 import type { RestoredLocks } from "../checkers/restored-locks.ts";
 import { Operator } from "../operator.ts";
 import { SimProcess } from "../host/process.ts";
@@ -93,7 +94,12 @@ export class Restoration implements Disaster {
     const process = new SimProcess(events, { turnUs: 0 }, () => undefined);
     const { recovery } = disk.open(process, () => events.nowUs);
     const parts = { groups: swarm.groups, scripts: nativeScripts, commands: machineCommands };
-    return this.#copyOf(survivorSnapshots(recovery, (id) => newMachine(parts, id)));
+    return this.#copyOf(
+      survivorSnapshots(recovery, {
+        newMachine: (id) => newMachine(parts, id),
+        newFrozen: frozenMachines(swarm.groups),
+      }),
+    );
   }
 
   #copyOf(snapshots: readonly GroupSnapshot[]): ClusterCopy | null {
