@@ -54,7 +54,7 @@ class Source {
         store: async (batch) => counted(sink.store(batch)),
       },
       { kind: "stdout", name: "sink", location: "" },
-      false,
+      "text",
     );
     const context = {
       clock: { monotonicMs: () => this.#nowMs },
