@@ -11,6 +11,7 @@ import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { set } from "../../src/machine/keyspace/string-operations.ts";
 import { Machine } from "../../src/machine/machine.ts";
 import type { Operation } from "../../src/machine/operation.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 import { decodeEntry, encodeEntry } from "../../src/wire/entry-codec.ts";
 import { measureCases, type Case } from "../measure.ts";
 
@@ -37,6 +38,7 @@ const asSent: Make = (number, when) => {
 
 function casesOf(name: string, make: Make): Case[] {
   const machine = new Machine({
+    hashes: HASHES,
     scripts: { compile: () => null, run: () => ({ kind: "done", reply: null }) },
     commands: {
       execute: (keyspace, { args, db }) => {

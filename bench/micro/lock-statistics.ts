@@ -8,6 +8,7 @@ import { NO_ORIGINS } from "../../src/machine/entry.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { Machine } from "../../src/machine/machine.ts";
 import type { Operation } from "../../src/machine/operation.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 import { LockCollector } from "../../src/statistics/collector.ts";
 import { measureCases, type Case } from "../measure.ts";
 
@@ -21,6 +22,7 @@ const NAMES: Readonly<Record<string, (word: string, number: number) => string>> 
 
 function pairsCase(names: string, isOn: boolean): Case {
   const machine = new Machine({
+    hashes: HASHES,
     scripts: { compile: () => null, run: () => ({ kind: "done", reply: null }) },
     commands: { execute: () => null, parse: () => ({ kind: "reply", reply: null }) },
   });

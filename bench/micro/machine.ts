@@ -10,6 +10,7 @@ import { NO_ORIGINS } from "../../src/machine/entry.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { Machine } from "../../src/machine/machine.ts";
 import type { Operation, SetOperation } from "../../src/machine/operation.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 
 const BATCH = 50;
 const HELD = 100_000;
@@ -45,6 +46,7 @@ function lock(number: number, when: SetOperation["when"]): SetOperation {
 
 function newMachine(): Machine {
   return new Machine({
+    hashes: HASHES,
     scripts: { compile: () => null, run: () => ({ kind: "done", reply: null }) },
     commands: { execute: () => null, parse: () => ({ kind: "reply", reply: null }) },
   });

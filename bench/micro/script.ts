@@ -8,6 +8,7 @@ import { errorReply, OK, type Reply } from "../../src/base/reply.ts";
 import { createLuaEngine } from "../../src/machine/script/engine.ts";
 import type { ScriptHost, ScriptRun } from "../../src/machine/script/port.ts";
 import { loadLua } from "../../src/node/load-lua.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 import { measureCases, type Case } from "../measure.ts";
 
 const COMPARE_AND_DELETE =
@@ -44,8 +45,8 @@ class MapHost implements ScriptHost {
 
 const lua = await loadLua();
 const redisVersion = "7.2.0";
-const native = createLuaEngine(lua, { redisVersion });
-const luaOnly = createLuaEngine(lua, { redisVersion, luaOnly: true });
+const native = createLuaEngine(lua, { hashes: HASHES, redisVersion });
+const luaOnly = createLuaEngine(lua, { hashes: HASHES, redisVersion, luaOnly: true });
 const host = new MapHost();
 
 function scriptCase(

@@ -7,6 +7,7 @@ import { Machine } from "../../src/machine/machine.ts";
 import { departureOf, moveOperation, TAKEN } from "../../src/machine/moves/move-steps.ts";
 import { decodePacket } from "../../src/machine/moves/packet.ts";
 import type { Operation } from "../../src/machine/operation.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 import { lockKey, uniqueOwner } from "../fill.ts";
 
 /** One value for each packet. */
@@ -21,6 +22,7 @@ const LEASE_MS = 3_600_000;
 
 function newMachine(group: number): Machine {
   return new Machine({
+    hashes: HASHES,
     group,
     groups: 1,
     scripts: { compile: () => null, run: () => ({ kind: "done", reply: null }) },

@@ -7,6 +7,7 @@
 import type { GroupId, Millis } from "../base/ids.ts";
 import { keySlot, KeySlots } from "../base/key-slots.ts";
 import { GROUPS_MAX } from "../base/limits.ts";
+import type { Hashes } from "../base/ports.ts";
 import { replacedEntries } from "../base/roster.ts";
 import { decodeCounterMark, markedTimeOf } from "../machine/abandon/counter-mark.ts";
 import { pendingAbandons } from "../machine/abandon/records.ts";
@@ -54,8 +55,8 @@ interface Claim extends CopyPart {
 }
 
 /** Decodes every row once, so the rows of the result can be read without errors. Throws {@link CopyError}. */
-export function buildCopy(source: CopySource): ClusterCopy {
-  return interpreting(() => checked(combine(source)));
+export function buildCopy(source: CopySource, hashes: Hashes): ClusterCopy {
+  return interpreting(() => checked({ ...combine(source), hashes }));
 }
 
 /** Checks the values that a restore takes from JSON documents and text fields. A NaN would pass every comparison. */
@@ -72,7 +73,7 @@ function checked(copy: ClusterCopy): ClusterCopy {
     "its time",
   );
   const roster = rosterOf(documents);
-  const old = identityOf(clusterId, copy.map, roster);
+  const old = identityOf(clusterId, copy.map, roster, copy.hashes);
   const replaced = [...replacedEntries(old, roster.directories), ...roster.replaces];
   check(
     replaced.every((id) => typeof id === "string" && !/[\u0100-\uffff]/.test(id)),
@@ -85,7 +86,7 @@ function check(isValid: boolean, value: string): void {
   if (!isValid) throw new CopyError(`the data is damaged: ${value} is invalid`);
 }
 
-function combine(source: CopySource): ClusterCopy {
+function combine(source: CopySource): Omit<ClusterCopy, "hashes"> {
   const { clusterId, foundingGroups, address = "", snapshots, unused = [] } = source;
   const all = [...snapshots]
     .sort((a, b) => a.id - b.id)

@@ -5,7 +5,7 @@
 import type { GroupId, Millis, LogIndex, WallMillis } from "../base/ids.ts";
 import type { KeySlots } from "../base/key-slots.ts";
 import { isMalformed, malformation } from "../base/malformed.ts";
-import type { RowWrite } from "../base/ports.ts";
+import type { Hashes, RowWrite } from "../base/ports.ts";
 import type { ClusterMap } from "../machine/cluster-map.ts";
 import type { DocumentName } from "../machine/documents.ts";
 import type { PacketHead, PacketRow } from "../machine/moves/packet.ts";
@@ -87,6 +87,8 @@ export interface NamespaceContents {
 }
 
 export interface ClusterCopy {
+  /** Computes the identities that derive from the copy. */
+  readonly hashes: Hashes;
   readonly clusterId: string;
   /** The earliest {@link CopiedGroup.wallMs}. Any later write may be missing. 0 if the time is unknown. */
   readonly wallMs: WallMillis;

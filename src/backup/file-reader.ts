@@ -2,6 +2,7 @@
 import { ByteReader } from "../base/bytes.ts";
 import { crc32c } from "../base/crc32c.ts";
 import type { GroupId } from "../base/ids.ts";
+import type { Hashes } from "../base/ports.ts";
 import type { NewFrozenMachine } from "../machine/frozen-machine.ts";
 import { rowsOfBlocks } from "../wire/row-blocks.ts";
 import { buildCopy } from "./build-copy.ts";
@@ -32,6 +33,7 @@ interface StoredGroup {
 
 /** Keeps the rows in their encoded form, so it needs about as much memory as the file is long. */
 export class BackupReader {
+  readonly #hashes: Hashes;
   readonly #frozenMachines: (foundingGroups: number) => NewFrozenMachine;
   readonly #groups = new Map<GroupId, StoredGroup>();
   #header: BackupHeader | null = null;
@@ -46,8 +48,9 @@ export class BackupReader {
   #frames = 0;
   #version = 0;
 
-  constructor(frozenMachines: (foundingGroups: number) => NewFrozenMachine) {
+  constructor(frozenMachines: (foundingGroups: number) => NewFrozenMachine, hashes: Hashes) {
     this.#frozenMachines = frozenMachines;
+    this.#hashes = hashes;
   }
 
   /** Takes the next bytes of the file. Throws {@link CopyError}. */
@@ -79,7 +82,7 @@ export class BackupReader {
     const snapshots = [...this.#groups.values()].map(({ snapshot }) =>
       migrateSnapshot(snapshot, newFrozen),
     );
-    const copy = buildCopy({ ...this.#header, snapshots });
+    const copy = buildCopy({ ...this.#header, snapshots }, this.#hashes);
     if (!isPartial(copy) || this.#version === BACKUP_VERSION.partial) return copy;
     throw new CopyError("the backup is incomplete: it lacks some groups or hash slots");
   }

@@ -9,7 +9,6 @@
  */
 import type { GroupId, Millis } from "../base/ids.ts";
 import { keySlot, KeySlots } from "../base/key-slots.ts";
-import { sha1Hex } from "../base/sha1.ts";
 import { DEFAULT_USER } from "../commands/access/acl-user.ts";
 import { GROUP_IN_USE, OTHER_RESTORE, RESTORE_NOT_CANCELLABLE } from "../machine/error-replies.ts";
 import type { Operation } from "../machine/operation.ts";
@@ -63,13 +62,13 @@ export type Steps<Result> = Generator<RestoreRequest, Result, Reports>;
 export class StepFailed extends Error {}
 
 /** Identifies a copy, so that a cluster never receives parts of two. A cancelled id is never used again. */
-function restoreIdOf({ clusterId, groups }: ClusterCopy, reports: Reports): string {
+function restoreIdOf({ clusterId, groups, hashes }: ClusterCopy, reports: Reports): string {
   const positions = groups.map(({ id, appliedIndex, tokenCounter }) => [
     id,
     appliedIndex,
     tokenCounter,
   ]);
-  const first = `${clusterId}@${sha1Hex(positions.join(" ")).slice(0, 12)}`;
+  const first = `${clusterId}@${hashes.sha1(positions.join(" ")).slice(0, 12)}`;
   const used = new Set(reports.flatMap(({ cancelled = [] }) => cancelled));
   let id = first;
   for (let attempt = 2; used.has(id); attempt += 1) id = `${first}#${attempt}`;

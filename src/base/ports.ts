@@ -37,6 +37,12 @@ export interface Scheduler {
   after(delayMs: Millis, task: () => void): () => void;
 }
 
+/** Each function takes one character per byte, and returns lower-case hexadecimal digits. */
+export interface Hashes {
+  readonly sha1: (bytes: string) => string;
+  readonly sha256: (bytes: string) => string;
+}
+
 /**
  * A log record: a value that a group's acceptor has accepted.
  *

@@ -7,9 +7,9 @@
  */
 import type { ClusterIdentity } from "../base/cluster-identity.ts";
 import { IDENTITY_DIGITS } from "../base/cluster-identity.ts";
+import type { Hashes } from "../base/ports.ts";
 import type { Roster } from "../base/roster.ts";
 import { ANCESTOR_PREFIX } from "../base/roster.ts";
-import { sha1Hex } from "../base/sha1.ts";
 import type { ClusterMap } from "./cluster-map.ts";
 import { decodeDirectories } from "./member-directories.ts";
 import { decodeRestoreState } from "./restore/restore-state.ts";
@@ -19,6 +19,7 @@ export function identityOf(
   name: string,
   { origin }: ClusterMap,
   { directories, replaces }: Roster,
+  { sha1 }: Hashes,
 ): ClusterIdentity {
   const { ancestors = [], founders = [] } = origin ?? {};
   const [first] = directories.values();
@@ -26,7 +27,7 @@ export function identityOf(
   const inherited = new Set(replaces.filter((entry) => entry.startsWith(ANCESTOR_PREFIX)));
   return {
     name,
-    identity: seed === undefined ? "" : sha1Hex(`${seed} ${name}`).slice(0, IDENTITY_DIGITS),
+    identity: seed === undefined ? "" : sha1(`${seed} ${name}`).slice(0, IDENTITY_DIGITS),
     replaces: replaces.filter((entry) => !entry.includes(" ") && !inherited.has(entry)),
     ancestors: [
       ...ancestors,

@@ -19,6 +19,7 @@ import { isMembersValue } from "../paxos/members.ts";
 import type { GroupOptions } from "../paxos/options.ts";
 import type { AbsentGroup, GroupSeed, RecoveredGroup } from "../replica/options.ts";
 import { neverHosted } from "../replica/options.ts";
+import { HASHES } from "../server/hashes.ts";
 import { featureLevelOf } from "../wire/entry-codec.ts";
 import { decodeGroupMeta, decodeStateRow, isNewerMeta } from "../wire/state-codec.ts";
 import { StartError } from "./start-error.ts";
@@ -39,6 +40,7 @@ export interface MachineParts {
 export function newMachine(parts: MachineParts, id: GroupId): Machine {
   const { featureLevel = FEATURE_LEVEL, groups, scripts, commands, limits = {} } = parts;
   return new Machine({
+    hashes: HASHES,
     featureLevel,
     scripts,
     commands,

@@ -1,5 +1,6 @@
 /** The view of a node that `router/` and `cluster/` have. `NodeCore` implements it. */
 import type { GroupId, Millis, NodeId } from "../base/ids.ts";
+import type { Hashes } from "../base/ports.ts";
 import type { CertificateStatus } from "../base/tls-settings.ts";
 import type { AgentSummary, ListedAgent } from "../admin/agents.ts";
 import type { Degradation } from "../admin/health.ts";
@@ -20,6 +21,7 @@ export interface RouterOptions {
   readonly ties?: boolean;
   /** The requests per second that one node should serve, for the balancer. @default DEFAULT_NODE_CAPACITY */
   readonly nodeCapacity?: number;
+  readonly hashes: Hashes;
   /** Returns 128 random bits as 32 hexadecimal digits. */
   readonly newSessionId: () => string;
   /** Checks whether a script is valid Lua. An invalid script is never cached. */

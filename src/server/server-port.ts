@@ -1,5 +1,5 @@
 /** Implements `ServerPort`, through which commands such as INFO, CONFIG and CLIENT access the running node. */
-import { createHash, randomBytes, randomInt } from "node:crypto";
+import { randomBytes, randomInt } from "node:crypto";
 import { encodeClient } from "../base/client-identity.ts";
 import { HASHED_BYTES_MAX } from "../base/name-map.ts";
 import type { NodeId } from "../base/ids.ts";
@@ -18,6 +18,7 @@ import { VERSION } from "../config/version.ts";
 import { describeBallot } from "../paxos/ballot.ts";
 import type { NodeCore } from "../core/node-core.ts";
 import type { GroupSummary } from "../group/summary.ts";
+import { HASHES } from "./hashes.ts";
 import { KeyCounters } from "./key-counters.ts";
 import type { LockPlans } from "./locks/lock-plans.ts";
 import { lockPort } from "./locks/lock-plans.ts";
@@ -237,7 +238,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     },
     script: (sha) => node.scripts.body(sha),
     sha1: createSha1(),
-    sha256: (text) => createHash("sha256").update(text, "latin1").digest("hex"),
+    sha256: HASHES.sha256,
     lastBackupSeconds: () => Math.floor(node.catalog.lastBackupMs / 1000),
     lastCheckpointSeconds: () => Math.floor(node.lastCheckpointWallMs / 1000),
   };
@@ -277,7 +278,7 @@ function createSha1(): (text: string) => string {
   return (text) => {
     let sha = known.get(text);
     if (sha !== undefined) return sha;
-    sha = createHash("sha1").update(text, "latin1").digest("hex");
+    sha = HASHES.sha1(text);
     if (text.length > CACHED_SCRIPT_BYTES_MAX) return sha;
     if (known.size >= CACHED_HASHES_MAX) known.clear();
     known.set(text, sha);

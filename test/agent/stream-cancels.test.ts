@@ -6,6 +6,7 @@ import { keySlot, KeySlots } from "../../src/base/key-slots.ts";
 import { streamSessionId } from "../../src/machine/locks/stream-session.ts";
 import { moveOperation } from "../../src/machine/moves/move-steps.ts";
 import { LockSession } from "../../src/router/lock-session.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 import { cancelWaits } from "../../src/server/streams/stream-cancels.ts";
 import { placedWorld } from "../cluster/placement/placed-world.ts";
 import { get } from "../machine/machine-fixture.ts";
@@ -23,7 +24,7 @@ function strandLock(world: ClusterWorld): void {
   world.pass(3_000);
   const name = nameOf(10, world.clock.wallMs(), { stream: STREAM, attempt: 0 });
   const answer = Object.assign(new Answer(), { context: { name } });
-  const session = new LockSession(streamSessionId(name.user, STREAM), "agent");
+  const session = new LockSession(streamSessionId(name.user, STREAM, HASHES), "agent");
   const operation = acquire("b", "me", { ttlMs: 600_000 });
   world.node(1).core.locks.requests.ask(session, { group: 0, operation }, answer);
   world.answered(answer);

@@ -17,6 +17,7 @@ import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
 import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
 import { moveOperation } from "../../src/machine/moves/move-steps.ts";
 import type { Operation } from "../../src/machine/operation.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 import { encodeGroupMeta, encodeStateRow } from "../../src/wire/state-codec.ts";
 import { frozenMachines } from "../../src/node/load-frozen.ts";
 import { placedWorld, restart } from "../cluster/placement/placed-world.ts";
@@ -72,7 +73,7 @@ function snapshotsOf(world: ClusterWorld, node: NodeId): GroupSnapshot[] {
 }
 
 function copyOf(world: ClusterWorld, snapshots: readonly GroupSnapshot[]): ClusterCopy {
-  return buildCopy({ clusterId: "test", foundingGroups: world.groupCount, snapshots });
+  return buildCopy({ clusterId: "test", foundingGroups: world.groupCount, snapshots }, HASHES);
 }
 
 function openViews(world: ClusterWorld): number {
@@ -129,7 +130,7 @@ suite(
           meta: encodeGroupMeta({ machine: meta, members: [] }),
           rows: [...rows].map(([row, bytes]) => ({ row, bytes })),
         };
-        return buildCopy({ clusterId: "test", foundingGroups: 1, snapshots: [snapshot] });
+        return buildCopy({ clusterId: "test", foundingGroups: 1, snapshots: [snapshot] }, HASHES);
       };
 
       assert.equal(keysOf(step(setNx("old", "owner"))), ["old"]);
@@ -549,11 +550,14 @@ suite(
       world.answered(world.node(2).write(0, parsed.operation));
 
       const replicas = [1, 2, 3].flatMap((node) => snapshotsOf(world, node));
-      const copy = buildCopy({
-        clusterId: "test",
-        foundingGroups: 1,
-        ...selectSnapshots(replicas),
-      });
+      const copy = buildCopy(
+        {
+          clusterId: "test",
+          foundingGroups: 1,
+          ...selectSnapshots(replicas),
+        },
+        HASHES,
+      );
 
       assert.not.ok(keysOf(copy).includes("long"));
       assert.is(copy.longestLeaseMs, LEASE_MS + 7_000);

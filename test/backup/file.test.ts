@@ -11,6 +11,7 @@ import { readCopy } from "../../src/cli/backup/read-copy.ts";
 import { copySummary } from "../../src/cli/backup/summary.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import type { StateRow } from "../../src/machine/state.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 import { encodeBlock } from "../../src/wire/row-blocks.ts";
 import { encodeGroupMeta, encodeStateRow } from "../../src/wire/state-codec.ts";
 import { frozenMachines } from "../../src/node/load-frozen.ts";
@@ -94,7 +95,7 @@ suite("backup/file", (test) => {
 
   test("format 1 has its golden bytes, and they can be read in pieces of any size", () => {
     assert.equal(Buffer.concat(frames()).toString("hex"), file.toString("hex"));
-    const reader = new BackupReader(frozenMachines);
+    const reader = new BackupReader(frozenMachines, HASHES);
     for (const byte of file) reader.push(Uint8Array.of(byte));
 
     const copy = reader.finish();

@@ -6,6 +6,7 @@ import { download } from "../../src/cli/backup/download.ts";
 import { isItemRow } from "../../src/machine/keyspace/item.ts";
 import type { ClientReply } from "../../src/resp/reply-parser.ts";
 import { frozenMachines } from "../../src/node/load-frozen.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 import type { ClusterWorld } from "../replica/cluster-world.ts";
 
 /** Returns the bytes of a backup. `beforeStep` is called before each request, with its subcommand. */
@@ -31,7 +32,7 @@ export async function backupBytes(
 }
 
 export function decodeBackup(bytes: Uint8Array): ClusterCopy {
-  const reader = new BackupReader(frozenMachines);
+  const reader = new BackupReader(frozenMachines, HASHES);
   reader.push(bytes);
   return reader.finish();
 }

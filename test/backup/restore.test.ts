@@ -16,12 +16,12 @@ import { DATABASES, FIRST_TENANT_DATABASE } from "../../src/base/limits.ts";
 import { ByteWriter } from "../../src/base/bytes.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
-import { sha1Hex } from "../../src/base/sha1.ts";
 import { elementOperation } from "../../src/machine/locks/pops/elements.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { writeOperation } from "../../src/machine/operations/table.ts";
 import type { CounterFloor, LoadedRecord } from "../../src/machine/restore/fields.ts";
 import type { RestoreReport } from "../../src/machine/restore/steps.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 import { encodeGroupMeta, encodeStateRow } from "../../src/wire/state-codec.ts";
 import { fakeServer, fakeSession, plan } from "../commands/fakes.ts";
 import {
@@ -82,7 +82,7 @@ function copyOf({ machine, wallMs }: Group): ClusterCopy {
   const rows = changed.map((row) => ({ row: row.row, bytes: encodeStateRow(row) }));
   const snapshot = { id: 0, appliedIndex: machine.appliedIndex, wallMs, rows };
   const snapshots = [{ ...snapshot, meta: encodeGroupMeta({ machine: meta, members: [] }) }];
-  return buildCopy({ clusterId: "old", foundingGroups: 1, snapshots });
+  return buildCopy({ clusterId: "old", foundingGroups: 1, snapshots }, HASHES);
 }
 
 function floorOf(copy: Pick<ClusterCopy, "counters">, ageMs: number): CounterFloor {
@@ -360,7 +360,7 @@ suite("backup/restore", (test) => {
     );
     for (const { machine } of groups) {
       assert.is(machine.inspect.tenant("shop")?.get("groups"), "2");
-      assert.ok(machine.inspect.hasScript(sha1Hex("{}")));
+      assert.ok(machine.inspect.hasScript(HASHES.sha1("{}")));
     }
   });
 

@@ -3,7 +3,6 @@ import * as fc from "fast-check";
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";
-import { sha1Hex } from "../../src/base/sha1.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import type { ArgumentSpec } from "../../src/commands/metadata.ts";
 import type { ClientNode, Plan } from "../../src/commands/plan.ts";
@@ -17,6 +16,7 @@ import type { Operation } from "../../src/machine/operation.ts";
 import { evalOperation } from "../../src/machine/operation.ts";
 import { isWrite } from "../../src/machine/operations/table.ts";
 import { encodeReply } from "../../src/resp/encoder.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 import { Rig } from "../machine/machine-fixture.ts";
 import { newEngine } from "../script/script-fixture.ts";
 import { suite } from "../support/suite.ts";
@@ -30,7 +30,7 @@ const NODE: ClientNode = { node: 1, host: "a", ports: new Map([["cluster", 1]]) 
 /** The parts of the status that PAXOS.NEWID reads. */
 const STATUS = { nodes: [] } as unknown as NodeStatus;
 
-const SERVER = fakeServer({ groups: 1, sha1: sha1Hex, status: () => STATUS });
+const SERVER = fakeServer({ groups: 1, sha1: HASHES.sha1, status: () => STATUS });
 
 const engine = await newEngine();
 

@@ -1,8 +1,8 @@
 /** A script or transaction has no effect when one of Paxlock's own limits rejects one of its commands. */
 import * as assert from "uvu/assert";
 import { isError } from "../../src/base/reply.ts";
-import { sha1Hex } from "../../src/base/sha1.ts";
 import type { Operation } from "../../src/machine/operation.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 import { localEntry } from "../machine/machine-fixture.ts";
 import { suite } from "../support/suite.ts";
 import type { FakeSession } from "./fakes.ts";
@@ -29,7 +29,15 @@ const LIMITS: readonly (readonly [command: string, limits: string, error: RegExp
 ];
 
 function evaluation(body: string, keys: readonly string[], argument: string): Operation {
-  return { kind: "eval", db: 0, sha: sha1Hex(body), body, keys, args: [argument], readOnly: false };
+  return {
+    kind: "eval",
+    db: 0,
+    sha: HASHES.sha1(body),
+    body,
+    keys,
+    args: [argument],
+    readOnly: false,
+  };
 }
 
 function exec(cluster: Cluster, session: FakeSession, ...commands: (string | string[])[]): string {

@@ -4,8 +4,8 @@ import * as assert from "uvu/assert";
 import { LOADED_SCRIPTS_MAX, TENANT_LOADED_SCRIPTS_MAX } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";
-import { sha1Hex } from "../../src/base/sha1.ts";
 import { memoryCeiling, movedGroupBytesMax, tenantCeiling } from "../../src/machine/state-bytes.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 import { suite } from "../support/suite.ts";
 import type { FakeSession } from "./fakes.ts";
 import { fakeSession } from "./fakes.ts";
@@ -39,7 +39,7 @@ class Client {
       for (const line of ["MULTI", ...request.multi]) this.send(line);
       return this.send("EXEC");
     }
-    const sha = sha1Hex(request.body);
+    const sha = HASHES.sha1(request.body);
     const loaded = node.machine.inspect.hasScript(sha)
       ? sha
       : node.run(["SCRIPT", "LOAD", request.body], session);

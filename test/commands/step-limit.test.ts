@@ -9,6 +9,7 @@ import { MachineState } from "../../src/machine/machine-state.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { encodeSeed, firstEntry } from "../../src/machine/split/seed.ts";
 import { setStepLimit } from "../../src/machine/step-limit.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 import { Group } from "../machine/moves/move-rig.ts";
 import { suite } from "../support/suite.ts";
 import { fakeSession } from "./fakes.ts";
@@ -123,7 +124,7 @@ suite(
     });
 
     test("the first group of a cluster that splits off gets the limit", () => {
-      const { keyspace } = new MachineState({});
+      const { keyspace } = new MachineState({ hashes: HASHES });
       keyspace.level = FEATURE_LEVEL;
       setStepLimit(keyspace, DOUBLE);
       const seed = encodeSeed(keyspace, { map: storedMap(keyspace), members: [], scripts: [] });

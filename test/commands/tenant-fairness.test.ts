@@ -2,8 +2,8 @@
 // runner: slow
 import * as assert from "uvu/assert";
 import { TENANT_EVALUATED_SCRIPTS_MAX, TENANT_LOADED_SCRIPTS_MAX } from "../../src/base/limits.ts";
-import { sha1Hex } from "../../src/base/sha1.ts";
 import { MessageBudget } from "../../src/machine/message-budget.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 import { suite } from "../support/suite.ts";
 import { Cluster } from "./tenant-fixture.ts";
 
@@ -17,14 +17,14 @@ suite("commands/tenant script cache", (test) => {
     cluster.run(["EVAL", "return 'evaluated'", "0"], quiet);
     cluster = cluster.restarted();
     for (let n = 0; n <= TENANT_LOADED_SCRIPTS_MAX; n += 1) {
-      assert.is(cluster.run(["SCRIPT", "LOAD", `return ${n}`], loud), sha1Hex(`return ${n}`));
+      assert.is(cluster.run(["SCRIPT", "LOAD", `return ${n}`], loud), HASHES.sha1(`return ${n}`));
       if (n < 600) cluster.run(["EVAL", `return -${n}`, "0"], loud);
     }
     const kept = TENANT_LOADED_SCRIPTS_MAX + TENANT_EVALUATED_SCRIPTS_MAX + 2;
     assert.is(cluster.restarted().machine.inspect.scriptCount, kept);
-    assert.match(cluster.text(["EVALSHA", sha1Hex("return 0"), "0"], loud), /^NOSCRIPT/);
+    assert.match(cluster.text(["EVALSHA", HASHES.sha1("return 0"), "0"], loud), /^NOSCRIPT/);
     for (const word of ["both", "evaluated"]) {
-      assert.is(cluster.run(["EVALSHA", sha1Hex(`return '${word}'`), "0"], quiet), word);
+      assert.is(cluster.run(["EVALSHA", HASHES.sha1(`return '${word}'`), "0"], quiet), word);
     }
     cluster.run("SCRIPT FLUSH");
     assert.is(cluster.restarted().machine.inspect.scriptCount, 0);

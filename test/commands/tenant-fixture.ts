@@ -1,7 +1,6 @@
 /** A single node with real commands and real Lua, without sockets, for tests of tenants and limits. */
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
-import { sha1Hex } from "../../src/base/sha1.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import type { Plan } from "../../src/commands/plan.ts";
 import type { ServerPort } from "../../src/commands/server-port.ts";
@@ -10,6 +9,7 @@ import { elementOperation } from "../../src/machine/locks/pops/elements.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { evalOperation } from "../../src/machine/operation.ts";
 import { isWrite } from "../../src/machine/operations/table.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 import { decodeGroupMeta, encodeGroupMeta } from "../../src/wire/state-codec.ts";
 import { Disk, Rig } from "../machine/machine-fixture.ts";
 import { newEngine } from "../script/script-fixture.ts";
@@ -33,7 +33,7 @@ export class Cluster extends Rig {
       nodes: () => 1,
       user: (name) => this.machine.inspect.user(name),
       featureLevel: () => this.level,
-      sha1: sha1Hex,
+      sha1: HASHES.sha1,
       tenants: {
         ...fakeServer().tenants,
         usage: (db) => {

@@ -3,6 +3,7 @@ import * as assert from "uvu/assert";
 import { replacedEntries } from "../../src/base/roster.ts";
 import { identityOf } from "../../src/machine/cluster-identity.ts";
 import { decodeMap } from "../../src/machine/cluster-map.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 import { suite } from "../support/suite.ts";
 
 const MAP = decodeMap("", 1);
@@ -16,7 +17,7 @@ function rosterWith(...ids: readonly string[]) {
 suite("machine/cluster-identity", (test) => {
   test("the identity depends on the name and the first directory, and outlasts all members", () => {
     const identity = (name: string, ...ids: readonly string[]): string =>
-      identityOf(name, MAP, rosterWith(...ids)).identity;
+      identityOf(name, MAP, rosterWith(...ids), HASHES).identity;
 
     assert.equal(
       [identity("one"), identity("one", "aa"), identity("one", "aa", "bb")],
@@ -31,7 +32,7 @@ suite("machine/cluster-identity", (test) => {
   test("a cluster that a split has created has its identity before its roster", () => {
     const map = { ...MAP, origin: { cluster: "one-split1", founders: [4], ancestors: ["aa"] } };
     const [first, later] = [rosterWith(), rosterWith("bb")].map(
-      (roster) => identityOf("one-split1", map, roster).identity,
+      (roster) => identityOf("one-split1", map, roster, HASHES).identity,
     );
 
     assert.equal(
@@ -42,9 +43,9 @@ suite("machine/cluster-identity", (test) => {
 
   test("a restored cluster names the old one by its name and its identity", () => {
     const old = rosterWith("aa");
-    const replaces = replacedEntries(identityOf("one", MAP, old), old.directories);
+    const replaces = replacedEntries(identityOf("one", MAP, old, HASHES), old.directories);
 
-    assert.equal(identityOf("two", MAP, { ...rosterWith("bb"), replaces }).replaces, [
+    assert.equal(identityOf("two", MAP, { ...rosterWith("bb"), replaces }, HASHES).replaces, [
       "one",
       "d0761ae769471e5f8346edb709d60205",
     ]);
@@ -53,11 +54,11 @@ suite("machine/cluster-identity", (test) => {
   test("a restored cluster keeps the ancestors of a split, and does not replace them", () => {
     const parent = "a".repeat(32);
     const map = { ...MAP, origin: { cluster: "one-split1", founders: [4], ancestors: [parent] } };
-    const old = identityOf("one-split1", map, rosterWith());
+    const old = identityOf("one-split1", map, rosterWith(), HASHES);
     const roster = { ...rosterWith("bb"), replaces: replacedEntries(old, new Map()) };
-    const { identity, replaces, ancestors } = identityOf("two", MAP, roster);
+    const { identity, replaces, ancestors } = identityOf("two", MAP, roster, HASHES);
 
     assert.equal([replaces, ancestors], [["one-split1", old.identity], [parent]]);
-    assert.is(identity, identityOf("two", MAP, rosterWith("bb")).identity);
+    assert.is(identity, identityOf("two", MAP, rosterWith("bb"), HASHES).identity);
   });
 });

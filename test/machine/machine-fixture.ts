@@ -27,6 +27,7 @@ import { isWrite } from "../../src/machine/operations/table.ts";
 import type { LockKeyOperation } from "../../src/machine/locks/lock-operation.ts";
 import type { MachineCommands, ScriptEngine } from "../../src/machine/script/port.ts";
 import type { Checkpoint, MachineMeta, StateRow } from "../../src/machine/state.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 
 /** One command of a test script. */
 export type Step = Operation | { readonly kind: "select"; readonly db: number } | { kind: "time" };
@@ -122,6 +123,7 @@ export function withIndexes(
 
 export function newMachine(options: Partial<MachineOptions> = {}): Machine {
   return new Machine({
+    hashes: HASHES,
     scripts: new ProgramEngine(),
     commands: programCommands,
     ...options,

@@ -5,6 +5,7 @@ import type { Asker, LockAcquireOperation } from "../../src/machine/locks/lock-o
 import { streamSessionId } from "../../src/machine/locks/stream-session.ts";
 import type { OperationOf } from "../../src/machine/operation.ts";
 import { operationKeys } from "../../src/machine/operations/table.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 import { asking } from "./locks/lock-rig.ts";
 import { Rig } from "./machine-fixture.ts";
 import { applyNamed, nameOf, streamId } from "./named.ts";
@@ -41,7 +42,7 @@ export class NamedWait {
   asker(node: number): Asker {
     const { user, stream, offset } = this.name;
     const request = 1_000_000 * stream.charCodeAt(0) + offset;
-    return { session: streamSessionId(user, stream), node, boot: 1, request, address: "" };
+    return { session: streamSessionId(user, stream, HASHES), node, boot: 1, request, address: "" };
   }
 
   send(rig: Rig, attempt: number): Reply {

@@ -36,6 +36,7 @@ import type { NodeEvent } from "../../src/group/node-event.ts";
 import type { Timings } from "../../src/group/timings.ts";
 import { NodeCore } from "../../src/core/node-core.ts";
 import type { CoreOptions } from "../../src/core/options.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 import type { Identity } from "../../src/transport/handshake.ts";
 import { refusalOf, splitRoleOf } from "../../src/transport/handshake.ts";
 import { isEmptyDirectory } from "../../src/transport/bootstrap-check.ts";
@@ -43,7 +44,6 @@ import type { PeerMessage } from "../../src/wire/peer-messages.ts";
 import { decodePeerBody } from "../../src/wire/peer-codec.ts";
 import { Answer, echoEngine, ManualClock, ManualScheduler, sessionIds } from "./world.ts";
 import type { Divergence } from "../../src/group/agreement.ts";
-import { frozenMachines } from "../../src/node/load-frozen.ts";
 
 const LINK_MS = 1;
 const DISK_MS = 1;
@@ -431,6 +431,7 @@ export class TestNode {
       awaitsRestore: options.awaitsRestore?.(this.id, this.boot) ?? false,
       startedEmpty: isEmptyDirectory(recovery, 0),
       history: options.history?.(this.id, own),
+      hashes: HASHES,
       newSessionId: sessionIds(1 + this.id * 0x10000 + this.boot * 0x1000),
       onAnswered: () => undefined,
       onStorage: () => undefined,

@@ -23,6 +23,7 @@ import { PaxosGroup } from "../../src/paxos/group.ts";
 import type { ReplySink } from "../../src/group/request.ts";
 import type { RecoveredGroup } from "../../src/replica/options.ts";
 import { NodeCore } from "../../src/core/node-core.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 
 /** A clock that moves only when told. */
 export class ManualClock implements Clock {
@@ -221,6 +222,7 @@ export class World {
       storage: this.storage,
       clock: this.clock,
       scheduler: this.scheduler,
+      hashes: HASHES,
       newSessionId: sessionIds(),
       onAnswered: () => {
         this.answeredRounds += 1;
@@ -298,7 +300,13 @@ export function sessionIds(first = 1): () => string {
 
 /** Returns an empty state machine that runs scripts with {@link echoEngine}. */
 export function newMachine(group = 0, groups = 1): Machine {
-  return new Machine({ group, groups, scripts: echoEngine, commands: machineCommands });
+  return new Machine({
+    hashes: HASHES,
+    group,
+    groups,
+    scripts: echoEngine,
+    commands: machineCommands,
+  });
 }
 
 /** `SET key value NX PX ms`. */

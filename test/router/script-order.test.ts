@@ -1,11 +1,11 @@
 /** Scripts that use undeclared keys keep their place in a pipeline, or are rejected without having run. */
 import * as assert from "uvu/assert";
 import { OK } from "../../src/base/reply.ts";
-import { sha1Hex } from "../../src/base/sha1.ts";
 import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { evalOperation } from "../../src/machine/operation.ts";
 import { Lane } from "../../src/router/lane.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 import { get, set } from "../machine/machine-fixture.ts";
 import { dispatch } from "../sim/dispatch.ts";
 import { suite } from "../support/suite.ts";
@@ -19,7 +19,7 @@ const UNLOCK = `if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call(
 function script(key: string, command: string, body = "body"): Operation {
   const args = command.split(" ");
   const readOnly = args[0] === "get";
-  const sha = sha1Hex(body);
+  const sha = HASHES.sha1(body);
   return evalOperation({ db: 0, sha, body, keys: [key], args, readOnly, access: undefined });
 }
 

@@ -2,6 +2,7 @@
 import * as assert from "uvu/assert";
 import { streamSessionId } from "../../src/machine/locks/stream-session.ts";
 import { LockSession } from "../../src/router/lock-session.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 import { ClusterWorld } from "../replica/cluster-world.ts";
 import { suite } from "../support/suite.ts";
 
@@ -20,7 +21,7 @@ function queuedPop(role: "leader" | "follower" = "follower") {
     ...{ isResent: false, releaseAfter: 0, releaseThrough: 0, attempt: 0 },
   };
   const pop = core.locks.requests.ask(
-    new LockSession(streamSessionId("default", STREAM), "agent"),
+    new LockSession(streamSessionId("default", STREAM, HASHES), "agent"),
     {
       group: 0,
       operation: {

@@ -4,6 +4,7 @@ import * as assert from "uvu/assert";
 import { createLuaEngine } from "../../src/machine/script/engine.ts";
 import type { LuaImage, LuaModule } from "../../src/machine/script/lua-module.ts";
 import type { ScriptHost } from "../../src/machine/script/port.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 import { suite } from "../support/suite.ts";
 import { breaches, nested } from "./extreme-scripts.ts";
 import { luaModule, newEngine, RecordingHost, runScript } from "./script-fixture.ts";
@@ -71,7 +72,7 @@ suite(
         },
       };
       const clean = await newEngine();
-      const dirty = createLuaEngine(dirtied, { redisVersion: "7.2.4" });
+      const dirty = createLuaEngine(dirtied, { hashes: HASHES, redisVersion: "7.2.4" });
 
       for (const body of [
         ...nested,

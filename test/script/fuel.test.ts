@@ -3,6 +3,7 @@
 import * as assert from "uvu/assert";
 import { createLuaEngine } from "../../src/machine/script/engine.ts";
 import type { LuaModule } from "../../src/machine/script/lua-module.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 import { suite } from "../support/suite.ts";
 import { heavyInstructions } from "./extreme-scripts.ts";
 import { scriptProgram } from "./generator/programs.ts";
@@ -73,7 +74,7 @@ suite(
           return instance;
         },
       };
-      const own = createLuaEngine(observed, { redisVersion: "7.2.4" });
+      const own = createLuaEngine(observed, { hashes: HASHES, redisVersion: "7.2.4" });
       const probe = (): string => (runScript(own, { body: "return 1" }), memory());
       const expected = probe();
 

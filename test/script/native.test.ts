@@ -11,12 +11,17 @@ import { createLuaEngine } from "../../src/machine/script/engine.ts";
 import { normalForm } from "../../src/machine/script/normal-form.ts";
 import { recognise } from "../../src/machine/script/native-scripts.ts";
 import type { ScriptEngine } from "../../src/machine/script/port.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 import { suite } from "../support/suite.ts";
 import { clientScripts } from "./client-scripts.ts";
 import { luaModule, newEngine, RecordingHost, runScript, ScriptNode } from "./script-fixture.ts";
 
 async function bothEngines(): Promise<[ScriptEngine, ScriptEngine]> {
-  const lua = createLuaEngine(await luaModule, { redisVersion: "7.2.4", luaOnly: true });
+  const lua = createLuaEngine(await luaModule, {
+    hashes: HASHES,
+    redisVersion: "7.2.4",
+    luaOnly: true,
+  });
   return [await newEngine(), lua];
 }
 

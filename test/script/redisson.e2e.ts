@@ -14,6 +14,7 @@ import { demandFor, EVENT_KINDS } from "../../src/machine/events.ts";
 import { createLuaEngine } from "../../src/machine/script/engine.ts";
 import type { ScriptEngine } from "../../src/machine/script/port.ts";
 import { REDISSON_SCRIPTS } from "../../src/machine/script/redisson-programs.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 import { fakeSession } from "../commands/fakes.ts";
 import { Cluster, engine } from "../commands/tenant-fixture.ts";
 import { javaLibraries, output } from "../sdk/projects.ts";
@@ -23,7 +24,11 @@ import { luaModule, shaOf } from "./script-fixture.ts";
 const POM = fileURLToPath(new URL("../libraries/java/pom.xml", import.meta.url));
 const CLASS = "org/redisson/RedissonLock.class";
 
-const lua = createLuaEngine(await luaModule, { redisVersion: "7.2.4", luaOnly: true });
+const lua = createLuaEngine(await luaModule, {
+  hashes: HASHES,
+  redisVersion: "7.2.4",
+  luaOnly: true,
+});
 
 let luaRuns = 0;
 

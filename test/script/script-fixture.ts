@@ -6,6 +6,7 @@ import { Machine } from "../../src/machine/machine.ts";
 import { createLuaEngine } from "../../src/machine/script/engine.ts";
 import type { MachineCommands, ScriptEngine, ScriptHost } from "../../src/machine/script/port.ts";
 import { loadLua } from "../../src/node/load-lua.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 import { localEntry } from "../machine/machine-fixture.ts";
 
 /** Compiled once for all tests of a process. */
@@ -13,7 +14,7 @@ export const luaModule = loadLua();
 
 /** Returns an engine with a fresh Lua virtual machine. */
 export async function newEngine(redisVersion = "7.2.4"): Promise<ScriptEngine> {
-  return createLuaEngine(await luaModule, { redisVersion });
+  return createLuaEngine(await luaModule, { hashes: HASHES, redisVersion });
 }
 
 export function shaOf(body: string): string {
@@ -36,6 +37,7 @@ export class ScriptNode {
 
   constructor(scripts: ScriptEngine, commands: MachineCommands = machineCommands) {
     this.machine = new Machine({
+      hashes: HASHES,
       scripts,
       commands,
     });

@@ -8,6 +8,7 @@ import { demandFor, EVENT_KINDS } from "../../src/machine/events.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { createLuaEngine } from "../../src/machine/script/engine.ts";
 import type { ScriptEngine } from "../../src/machine/script/port.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 import { commandOf } from "../machine/locks/command-rig.ts";
 import { asking, WAIT } from "../machine/locks/lock-rig.ts";
 import {
@@ -82,7 +83,9 @@ const scenario = fc.record({
 
 suite("script/unlock-shortcut", (test) => {
   test("the shortcut gives the same replies, events and state as Lua", async () => {
-    const lua = counted(createLuaEngine(await luaModule, { redisVersion: "7.2.4", luaOnly: true }));
+    const lua = counted(
+      createLuaEngine(await luaModule, { hashes: HASHES, redisVersion: "7.2.4", luaOnly: true }),
+    );
     const native = counted(await newEngine());
     fc.assert(
       fc.property(scenario, ({ hasHistory, part, kinds, steps }) => {

@@ -1,7 +1,7 @@
 /** Locks over real sockets: blocked connections, tickets, watches, pushes, sessions. */
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
-import { sha1Hex } from "../../src/base/sha1.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 import { untilBlocked, untilQueued } from "../support/lock-queue.ts";
 import { withPaxlock } from "../support/paxlock-process.ts";
 import type { RespClient } from "../support/resp-client.ts";
@@ -243,8 +243,8 @@ suite(
         const replies = await client.pipeline([
           ["EVAL", append, 1, "a", "c"],
           ["EVAL", length, 1, "c"],
-          ["EVALSHA", sha1Hex(length), 1, "d"],
-          ["SCRIPT", "EXISTS", sha1Hex(length)],
+          ["EVALSHA", HASHES.sha1(length), 1, "d"],
+          ["SCRIPT", "EXISTS", HASHES.sha1(length)],
           ["EVAL", append, 1, "c", "d"],
           ["SCAN", 0, "MATCH", "d", "COUNT", 100],
         ]);

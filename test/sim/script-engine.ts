@@ -4,7 +4,6 @@
  */
 import { SCRIPT_STEPS_MAX } from "../../src/base/limits.ts";
 import { errorReply, isError, OK } from "../../src/base/reply.ts";
-import { sha1Hex } from "../../src/base/sha1.ts";
 import { scriptPastBound } from "../../src/machine/error-replies.ts";
 import { LEAVE_TO_LUA, NativeCall } from "../../src/machine/script/native-programs.ts";
 import type { NativeScript } from "../../src/machine/script/native-scripts.ts";
@@ -15,6 +14,7 @@ import type {
   ScriptOutcome,
   ScriptRun,
 } from "../../src/machine/script/port.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 import { hold, HOLD_SHA } from "./clients/collection-scripts.ts";
 
 const NO_LUA = errorReply("ERR the simulator runs the scripts of lock clients only");
@@ -23,7 +23,7 @@ const NO_LUA = errorReply("ERR the simulator runs the scripts of lock clients on
 export const PUT = `for _, key in ipairs(KEYS) do redis.call("set", key, ARGV[1]) end
 for at = 2, #ARGV do redis.call("set", ARGV[at], ARGV[1]) end
 return redis.status_reply("OK")`;
-export const PUT_SHA = sha1Hex(PUT);
+export const PUT_SHA = HASHES.sha1(PUT);
 
 function put({ keys, args }: ScriptRun, host: ScriptHost): ScriptOutcome {
   const [value = "", ...others] = args;
@@ -42,7 +42,7 @@ function call({ args }: ScriptRun, host: ScriptHost): ScriptOutcome {
 export const TAKE = `redis.call("hset", KEYS[1], "me", 1)
 redis.pcall("pexpire", KEYS[1], ARGV[1])
 for step = 1, ARGV[2] do end`;
-export const TAKE_SHA = sha1Hex(TAKE);
+export const TAKE_SHA = HASHES.sha1(TAKE);
 
 function take(
   { keys: [key = ""], args: [leaseMs = "", steps] }: ScriptRun,

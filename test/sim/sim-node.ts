@@ -18,6 +18,7 @@ import type { Timings } from "../../src/group/timings.ts";
 import type { GroupSeed, RecoveredGroup } from "../../src/replica/options.ts";
 import { NodeCore } from "../../src/core/node-core.ts";
 import type { RoutedSink } from "../../src/router/lane.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 import { LockPlans } from "../../src/server/locks/lock-plans.ts";
 import { BootstrapCheck, isEmptyDirectory } from "../../src/transport/bootstrap-check.ts";
 import type { Verdict } from "../../src/transport/verdict.ts";
@@ -278,6 +279,7 @@ export class SimNode {
           }
         },
         history: this.#world.historyRun?.optionsOf(this.id, scheduler, cluster.founders.length),
+        hashes: HASHES,
         newSessionId: () => sessionId(random),
         onAnswered: () => undefined,
         onStorage: () => undefined,

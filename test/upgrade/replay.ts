@@ -10,6 +10,7 @@ import { createLuaEngine } from "../../src/machine/script/engine.ts";
 import { loadLua } from "../../src/node/load-lua.ts";
 import { recoverGroup } from "../../src/node/recovery.ts";
 import { isMembersValue } from "../../src/paxos/members.ts";
+import { HASHES } from "../../src/server/hashes.ts";
 import { openFolder } from "../../src/storage/folder.ts";
 import { scan } from "../../src/storage/recovery.ts";
 import { decodeEntry } from "../../src/wire/entry-codec.ts";
@@ -29,7 +30,7 @@ export interface GroupState {
 
 /** Applies every entry that the folder's log has, in order, as if all of them had been chosen. */
 export async function replay(directory: string): Promise<readonly GroupState[]> {
-  const scripts = createLuaEngine(await loadLua(), { redisVersion: REDIS_VERSION });
+  const scripts = createLuaEngine(await loadLua(), { hashes: HASHES, redisVersion: REDIS_VERSION });
   const nobody = { clusterId: "", nodeId: 1, groups: 1, createdBy: "", incarnation: "" };
   const folder = await openFolder({ directory, create: { ...nobody, initialMembers: "" } });
   try {

@@ -6,6 +6,7 @@ import type { ClusterCopy } from "../../backup/copy.ts";
 import { CopyError } from "../../backup/copy.ts";
 import { BackupReader } from "../../backup/file-reader.ts";
 import { frozenMachines } from "../../node/load-frozen.ts";
+import { HASHES } from "../../server/hashes.ts";
 
 const GZIP_MAGIC = Buffer.of(0x1f, 0x8b);
 
@@ -56,7 +57,7 @@ async function naming<T>(source: string, read: () => T | Promise<T>): Promise<T>
 }
 
 async function readBackup(input: AsyncIterable<Buffer>): Promise<ClusterCopy> {
-  const reader = new BackupReader(frozenMachines);
+  const reader = new BackupReader(frozenMachines, HASHES);
   for await (const bytes of decompressed(input)) reader.push(bytes);
   return reader.finish();
 }

@@ -14,6 +14,7 @@ import { frozenMachines } from "../../node/load-frozen.ts";
 import { loadLua } from "../../node/load-lua.ts";
 import { newMachine } from "../../node/recovery.ts";
 import { isMembersValue } from "../../paxos/members.ts";
+import { HASHES } from "../../server/hashes.ts";
 import { readStoppedFolder, type StoppedFolder } from "../../storage/read-only.ts";
 import { isEmptyDirectory } from "../../transport/bootstrap-check.ts";
 
@@ -28,7 +29,7 @@ export async function readDirectories(
   paths: readonly string[],
   naming: Naming,
 ): Promise<ClusterCopy> {
-  const scripts = createLuaEngine(await loadLua(), { redisVersion: REDIS_VERSION });
+  const scripts = createLuaEngine(await loadLua(), { hashes: HASHES, redisVersion: REDIS_VERSION });
   let founders = "";
   const read = (folder: StoppedFolder): CopySource & Identity => {
     const { meta, peers } = folder;
@@ -75,7 +76,7 @@ export async function readDirectories(
     replicas.push(...source.snapshots);
   }
   const combined = { ...present(first, "a path is given"), ...selectSnapshots(replicas) };
-  const copy = await naming(paths.join(", "), () => buildCopy(combined));
+  const copy = await naming(paths.join(", "), () => buildCopy(combined, HASHES));
   // Fall back to the initial members, because only a checkpoint or a membership change records the current ones.
   if (copy.members.length > 0 || founders === "") return copy;
   return { ...copy, members: founders.split(",").map(foundingMember) };

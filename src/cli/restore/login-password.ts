@@ -1,7 +1,7 @@
 /** Keeps a restore from locking out an administrator whose password has changed since the copy was made. */
-import { createHash } from "node:crypto";
 import type { ClusterCopy } from "../../backup/copy.ts";
 import { DEFAULT_USER, User } from "../../commands/access/acl-user.ts";
+import { HASHES } from "../../server/hashes.ts";
 import type { NodeAddress } from "../connection/node-client.ts";
 
 /**
@@ -15,8 +15,7 @@ export function usersKeepingLogin(
   const record = users.get(DEFAULT_USER);
   if (record === undefined || name !== DEFAULT_USER || password === "") return null;
   const user = User.from(record);
-  const sha256 = (bytes: string): string =>
-    createHash("sha256").update(bytes, "latin1").digest("hex");
+  const { sha256 } = HASHES;
   if (!user.isOn || user.accepts(password, { password: () => password, sha256 })) return null;
   user.change(`#${sha256(password)}`);
   return new Map(users).set(DEFAULT_USER, user.record());

@@ -21,7 +21,7 @@ import type {
 } from "../../base/history-sink.ts";
 import type { Millis, WallMillis } from "../../base/ids.ts";
 import { HISTORY_STORED_BYTES_MAX, HISTORY_TEXT_BYTES_MAX } from "../../base/limits.ts";
-import { sha256Hex } from "../../base/sha256.ts";
+import type { Hashes } from "../../base/ports.ts";
 import type { LockMode } from "../locks/lock-operation.ts";
 
 /** The stored code of each kind. Those after `admin` are administrative events with a meaning for the sinks. */
@@ -122,8 +122,8 @@ export function writeEvent(
 }
 
 /** Returns the part of a long key that the sinks store: its beginning and its digest. */
-export function shortenedKey(key: string): string {
-  return key.slice(0, HISTORY_STORED_BYTES_MAX) + sha256Hex(key);
+export function shortenedKey(key: string, { sha256 }: Hashes): string {
+  return key.slice(0, HISTORY_STORED_BYTES_MAX) + sha256(key);
 }
 
 /** Returns an owner or a detail as it is recorded. */

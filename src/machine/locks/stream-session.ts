@@ -2,7 +2,7 @@
  * The named waits of an agent's stream share one session on all nodes. No lock is bound to it, and no client can resume
  * it. It is attached to the node that has claimed its waiter, see `receipts/named-waits.ts`.
  */
-import { sha256Hex } from "../../base/sha256.ts";
+import type { Hashes } from "../../base/ports.ts";
 import type { Waiter } from "./lock-records.ts";
 
 const PREFIX = "st-";
@@ -13,12 +13,12 @@ const TAG_DIGITS = 8;
  * Returns the first digits of all session IDs of a stream. A stream changes its session with its user, and when it is
  * tied to a node. LOCK.INFO shows session IDs, so they must not reveal the ID of the stream.
  */
-export function sessionTagOf(stream: string): string {
-  return sha256Hex(stream).slice(0, TAG_DIGITS);
+export function sessionTagOf(stream: string, { sha256 }: Hashes): string {
+  return sha256(stream).slice(0, TAG_DIGITS);
 }
 
-export function streamSessionId(user: string, stream: string): string {
-  return PREFIX + sessionTagOf(stream) + sha256Hex(stream + user).slice(TAG_DIGITS, 32);
+export function streamSessionId(user: string, stream: string, hashes: Hashes): string {
+  return PREFIX + sessionTagOf(stream, hashes) + hashes.sha256(stream + user).slice(TAG_DIGITS, 32);
 }
 
 /** True if the session `id` is `earlier`, or has replaced it on the same stream. */

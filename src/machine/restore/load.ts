@@ -8,7 +8,6 @@ import type { Millis } from "../../base/ids.ts";
 import { REDLOCK_LOCKS_DATABASE } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
 import { isError, OK } from "../../base/reply.ts";
-import { sha1Hex } from "../../base/sha1.ts";
 import { COPY_TOO_LARGE, NOT_A_LOADED_RECORD } from "../error-replies.ts";
 import { Hash } from "../keyspace/hash.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
@@ -36,7 +35,7 @@ export function loadRecords(
   for (const record of records) {
     if (record.type === "script") {
       const { body, owner } = record;
-      const sha = sha1Hex(body);
+      const sha = keyspace.hashes.sha1(body);
       const reply = host.loadScript({ kind: "script-load", sha, body, tenant: owner });
       if (isError(reply)) return reply;
     } else if (record.type === "user" || record.type === "tenant") {

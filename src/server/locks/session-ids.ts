@@ -6,7 +6,7 @@
  * Any node can check an ID without stored state. The hash needs no secret: IDs are visible in LOCK.INFO, but a user who
  * changes the hash names a different session.
  */
-import { sha256Hex } from "../../base/sha256.ts";
+import { HASHES } from "../hashes.ts";
 
 const RANDOM_DIGITS = 20;
 const HASH_DIGITS = 8;
@@ -17,7 +17,7 @@ const MARKER = "5e55";
 /** `random` must have at least 20 hexadecimal digits. The `tag` of an agent's stream replaces the first ones. */
 export function sessionIdFor(user: string, random: string, tag = ""): string {
   const digits = tag + random.slice(tag.length - RANDOM_DIGITS);
-  return digits + MARKER + sha256Hex(digits + user).slice(0, HASH_DIGITS);
+  return digits + MARKER + HASHES.sha256(digits + user).slice(0, HASH_DIGITS);
 }
 
 export function mayResume(user: string, id: string): boolean {

@@ -1,5 +1,4 @@
 /** What this node knows about the agent at the other end of one link. It is forgotten when the link closes. */
-import { createHash } from "node:crypto";
 import type { ListedAgent } from "../../admin/agents.ts";
 import type { Login, ReportFrame } from "../../agent/frames.ts";
 import type { SelfReport } from "../../agent/self-report.ts";
@@ -8,6 +7,7 @@ import type { Millis } from "../../base/ids.ts";
 import { findUser, needsLogin } from "../../commands/access/acl-user.ts";
 import { WRONG_PASS } from "../../commands/error-replies.ts";
 import type { ServerPort } from "../../commands/server-port.ts";
+import { HASHES } from "../hashes.ts";
 
 /** A refused login counts for this long, unless a later one succeeds or the agent reports another. */
 const REFUSAL_MS: Millis = 60_000;
@@ -49,7 +49,7 @@ export class LinkedAgent {
     const sent = frame?.login ?? null;
     const login = sent && {
       user: sent.user,
-      hash: sha256(sent.password),
+      hash: HASHES.sha256(sent.password),
       refusedName: nameOfRefused(sent),
     };
     if (before !== null && before.hash !== login?.hash) this.#attempt = null;
@@ -107,7 +107,7 @@ export class LinkedAgent {
     const user = findUser(login.user, users);
     const inputs = [user, users.password()];
     if (this.#verdict?.inputs.every((input, index) => input === inputs[index]) !== true) {
-      const isValid = user?.acceptsHash(login.hash, { ...users, sha256 }) === true;
+      const isValid = user?.acceptsHash(login.hash, { ...users, sha256: HASHES.sha256 }) === true;
       this.#verdict = { inputs, isValid };
     }
     return this.#verdict.isValid;
@@ -117,7 +117,7 @@ export class LinkedAgent {
 function passwordIndexOf({ user, hash }: ReportedLogin, users: UserDirectory): number {
   return (
     findUser(user, users)
-      ?.passwords({ ...users, sha256 })
+      ?.passwords({ ...users, sha256: HASHES.sha256 })
       .indexOf(`#${hash}`) ?? -1
   );
 }
@@ -129,8 +129,4 @@ function nameOfRefused({ user, password }: Login): string {
 
 function aged(report: SelfReport, ms: Millis): SelfReport {
   return report.problem === "" ? report : { ...report, problemAgeMs: report.problemAgeMs + ms };
-}
-
-function sha256(text: string): string {
-  return createHash("sha256").update(text, "latin1").digest("hex");
 }

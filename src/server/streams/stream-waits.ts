@@ -5,6 +5,7 @@ import type { Millis, WallMillis } from "../../base/ids.ts";
 import { streamSessionId } from "../../machine/locks/stream-session.ts";
 import { LockSession } from "../../router/lock-session.ts";
 import type { Connection } from "../connection.ts";
+import { HASHES } from "../hashes.ts";
 import type { LockPushes } from "../locks/lock-pushes.ts";
 
 export interface WaitsHost {
@@ -46,7 +47,7 @@ export class StreamWaits {
     if (this.#current?.user !== user)
       this.#current = {
         user,
-        session: new LockSession(streamSessionId(user, this.#stream), address),
+        session: new LockSession(streamSessionId(user, this.#stream, HASHES), address),
       };
     return this.#current.session;
   }

@@ -11,6 +11,7 @@ import { restoreSteps } from "../../../src/backup/restore-steps.ts";
 import { ByteWriter } from "../../../src/base/bytes.ts";
 import { copySummary } from "../../../src/cli/backup/summary.ts";
 import { writeOperation } from "../../../src/machine/operations/table.ts";
+import { HASHES } from "../../../src/server/hashes.ts";
 import { encodeStateRow } from "../../../src/wire/state-codec.ts";
 import { frozenMachines } from "../../../src/node/load-frozen.ts";
 import { Group } from "../../machine/moves/move-rig.ts";
@@ -45,7 +46,7 @@ function restore(copy: ClusterCopy): void {
 
 export const fuzz: FuzzTarget["fuzz"] = (input) => {
   unlessRejected([CopyError], () => {
-    const reader = new BackupReader(frozenMachines);
+    const reader = new BackupReader(frozenMachines, HASHES);
     reader.push(input);
     const copy = reader.finish();
     copySummary(copy);

@@ -6,6 +6,7 @@ import { FEATURE_LEVEL } from "../../../src/machine/feature-level.ts";
 import { Machine } from "../../../src/machine/machine.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import type { ScriptEngine } from "../../../src/machine/script/port.ts";
+import { HASHES } from "../../../src/server/hashes.ts";
 import { localEntry } from "../../machine/machine-fixture.ts";
 import { shaOf } from "../script-fixture.ts";
 import type { Words } from "./command-mixes.ts";
@@ -53,7 +54,7 @@ export function runProgram(
       return engine.run(run, host);
     },
   };
-  const machine = new Machine({ scripts, commands: machineCommands });
+  const machine = new Machine({ hashes: HASHES, scripts, commands: machineCommands });
   const apply = (operations: Operation[], index: number): unknown => {
     const nowMs = index === 1 ? index : index + pauseMs;
     return machine.apply(localEntry({ nowMs, wallMs: nowMs, operations, level }), index);

@@ -7,6 +7,7 @@ import { readAllSlots, restoreSteps } from "../../../src/backup/restore-steps.ts
 import { AGENT_PATIENCE_MS } from "../../../src/base/limits.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import { ownGroups } from "../../../src/machine/split/sides.ts";
+import { HASHES } from "../../../src/server/hashes.ts";
 import { newestCheckpoints } from "../disaster/restoration.ts";
 import { CAREFUL_ORDER, runCommand, TRUE_WALL_MS } from "../disaster/restore-command.ts";
 import type { SimCluster } from "../disaster/sim-cluster.ts";
@@ -24,7 +25,7 @@ export function startBackup(cluster: SimCluster): () => ClusterCopy | null {
     const snapshots = newestCheckpoints(cluster);
     if (wanted.every((index, at) => (snapshots[at]?.appliedIndex ?? -1) >= index)) {
       const { id: clusterId = "", swarm } = cluster.cluster;
-      const copy = buildCopy({ clusterId, foundingGroups: swarm.groups, snapshots });
+      const copy = buildCopy({ clusterId, foundingGroups: swarm.groups, snapshots }, HASHES);
       // A group may have been opened since the backup began.
       if (copy.missingGroups.length === 0) return copy;
     }

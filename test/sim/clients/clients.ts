@@ -6,12 +6,12 @@ import type { NodeId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { isError, OK } from "../../../src/base/reply.ts";
-import { sha1Hex } from "../../../src/base/sha1.ts";
 import { groupOfHashSlot, hashSlot } from "../../../src/base/hash-slot.ts";
 import { NOBODY } from "../../../src/commands/lock/lock-acquire-options.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import { Lane, type RoutedSink } from "../../../src/router/lane.ts";
 import type { ReplySink } from "../../../src/group/request.ts";
+import { HASHES } from "../../../src/server/hashes.ts";
 import { identityOfClient } from "../checkers/holder-clients.ts";
 import type { Event, EventQueue } from "../event-queue.ts";
 import type { Action, Call, Outcome } from "../history.ts";
@@ -37,8 +37,8 @@ const RELEASE =
   'if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end';
 const EXTEND =
   'if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("pexpire",KEYS[1],ARGV[2]) else return 0 end';
-const RELEASE_SHA = sha1Hex(RELEASE);
-const EXTEND_SHA = sha1Hex(EXTEND);
+const RELEASE_SHA = HASHES.sha1(RELEASE);
+const EXTEND_SHA = HASHES.sha1(EXTEND);
 
 /** The keys of a run. A pair has two keys of one slot. */
 interface Keys {

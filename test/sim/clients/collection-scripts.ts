@@ -1,9 +1,9 @@
 /** The lock script of `collection-clients.ts`, which the simulator runs without Lua. */
 import type { Reply } from "../../../src/base/reply.ts";
 import { isError } from "../../../src/base/reply.ts";
-import { sha1Hex } from "../../../src/base/sha1.ts";
 import { MOVED } from "../../../src/machine/error-replies.ts";
 import type { ScriptHost, ScriptOutcome, ScriptRun } from "../../../src/machine/script/port.ts";
+import { HASHES } from "../../../src/server/hashes.ts";
 
 /**
  * ARGV is the type, the owner, the lease, the number of permits and `take`, `renew` or `break`. Returns the owner's token, or
@@ -11,7 +11,7 @@ import type { ScriptHost, ScriptOutcome, ScriptRun } from "../../../src/machine/
  * The type `field` also has the step `release`, and may name its field in a last argument.
  */
 export const HOLD = "-- holds a lock in a hash or a sorted set";
-export const HOLD_SHA = sha1Hex(HOLD);
+export const HOLD_SHA = HASHES.sha1(HOLD);
 
 export function hold({ keys: [key = ""], args }: ScriptRun, host: ScriptHost): ScriptOutcome {
   const [type, owner = "", leaseMs = "", permits, step] = args;

@@ -11,13 +11,13 @@ import type { NodeId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { isError, OK } from "../../../src/base/reply.ts";
-import { sha1Hex } from "../../../src/base/sha1.ts";
 import { mergeOk, mergeSum } from "../../../src/commands/plans.ts";
 import type { Packet } from "../../../src/machine/moves/packet.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import { evalOperation } from "../../../src/machine/operation.ts";
 import { isWrite, operationKeys } from "../../../src/machine/operations/table.ts";
 import { Lane } from "../../../src/router/lane.ts";
+import { HASHES } from "../../../src/server/hashes.ts";
 import { Violation } from "../checkers/checker.ts";
 import { sameReply } from "../checkers/same-state.ts";
 import { outcomeOf } from "./clients.ts";
@@ -129,7 +129,7 @@ export class SoleClient {
     ]);
     // A node treats a script differently once it has seen it use undeclared keys, so most scripts are new.
     const body = random.chance(1, 3) ? CALL : `${CALL} -- ${random.below(1_000)}`;
-    const script = { db: this.#db, sha: sha1Hex(body), body, keys, args, access: undefined };
+    const script = { db: this.#db, sha: HASHES.sha1(body), body, keys, args, access: undefined };
     return evalOperation({ ...script, readOnly: !isWrite(operation) });
   }
 

@@ -11,6 +11,7 @@ import { machineCommands } from "../../../src/commands/machine-commands.ts";
 import { ownGroups } from "../../../src/machine/split/sides.ts";
 import { newMachine } from "../../../src/node/recovery.ts";
 import { frozenMachines } from "../../../src/node/load-frozen.ts";
+import { HASHES } from "../../../src/server/hashes.ts";
 import type { RestoredLocks } from "../checkers/restored-locks.ts";
 import { Operator } from "../operator.ts";
 import { SimProcess } from "../host/process.ts";
@@ -106,7 +107,10 @@ export class Restoration implements Disaster {
     if (snapshots[0]?.id !== 0) return null;
     const { groups: foundingGroups } = this.cluster.swarm;
     try {
-      const copy = buildCopy({ clusterId: `sim-${this.#generation}`, foundingGroups, snapshots });
+      const copy = buildCopy(
+        { clusterId: `sim-${this.#generation}`, foundingGroups, snapshots },
+        HASHES,
+      );
       this.#copies.push(copy);
       return copy;
     } catch (thrown) {

@@ -4,8 +4,8 @@
  */
 import type { Prng } from "../../../src/base/prng.ts";
 import type { Reply } from "../../../src/base/reply.ts";
-import { sha1Hex } from "../../../src/base/sha1.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
+import { HASHES } from "../../../src/server/hashes.ts";
 import { lock, set } from "../../machine/machine-fixture.ts";
 import { acquire } from "../../replica/lock-world.ts";
 import { Violation } from "../checkers/checker.ts";
@@ -22,7 +22,7 @@ const db = 15;
 const UNLOCK =
   'if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end';
 
-const SHAS = new Map([CALL, UNLOCK].map((body) => [body, sha1Hex(body)]));
+const SHAS = new Map([CALL, UNLOCK].map((body) => [body, HASHES.sha1(body)]));
 
 /** Reads the final state. */
 export type Inspect = (operation: Operation) => Reply;
