@@ -68,8 +68,6 @@ const MEMBER_NODE = record({
   /** The highest feature level that the member supports; 0 without a link. */
   featureLevel: integer,
   zone: optional(text),
-  /** The lower feature level at which the member keeps the cluster until an upgrade is confirmed. */
-  pinnedLevel: named("held-level", optional(integer)),
   /** Why there is no link. Absent while there is one. */
   problem: inline({ rejected: required(flag), code: named("rejection-code", text), reason: text }),
   /** How long there has been no link. It is at most the uptime of the reporting node. */

@@ -288,8 +288,6 @@ export interface Transport {
   isCongested?(to: NodeId): boolean;
   /** The feature level that a node reported when it last connected, or undefined if it never has. */
   featureLevelOf(node: NodeId): number | undefined;
-  /** The node's `--hold-feature-level` when it last connected, if it had one. */
-  pinnedLevelOf?(node: NodeId): number | undefined;
   /**
    * Sets the members of group 0, and those of the other hosted groups. Both may include this node. Closes the links to
    * removed peers, connects to new peers, and reconnects to peers whose address has changed.

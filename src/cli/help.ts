@@ -16,15 +16,7 @@ const COMMON_OPTIONS: ReadonlySet<string> = new Set<OptionName>([
     "tls-ca-cert-file",
     "tls-auth-clients",
   ] as const),
-  ...([
-    "dir",
-    "node-id",
-    "cluster-id",
-    "peers",
-    "join",
-    "bootstrap",
-    "hold-feature-level",
-  ] as const),
+  ...(["dir", "node-id", "cluster-id", "peers", "join", "bootstrap"] as const),
   ...(["peer-tls-cert", "peer-tls-key", "peer-tls-ca"] as const),
   ...(["requirepass-file", "log-level", "history", "config"] as const),
 ]);

@@ -373,7 +373,7 @@ export const cluster = ofCommand({
         problems: list(text),
       },
       {
-        upgrade: object("HeldUpgrade", { supportedLevel: number, heldBy: list(number) }),
+        upgrade: object("HeldUpgrade", { supportedLevel: number }),
         heldLevel: number,
         preferredLeaders: object("PreferredLeaders", { nodes: list(number), zones: list(text) }),
         sentinelMaster: number,

@@ -103,12 +103,8 @@ const ROWS: readonly Row[] = [
   },
   {
     name: "paxlock_upgrade_held",
-    help: "1 during PAXOS.UPGRADE HOLD, or while this node's --hold-feature-level holds back an upgrade",
-    read: (server) => {
-      const { nodes, heldLevel } = server.status();
-      const own = nodes.find(({ node }) => node === server.nodeId);
-      return [[Number((heldLevel ?? own?.pinnedLevel) !== undefined)]];
-    },
+    help: "1 during PAXOS.UPGRADE HOLD",
+    read: (server) => [[Number(server.status().heldLevel !== undefined)]],
   },
   {
     name: "paxlock_peer_connected",
@@ -408,8 +404,6 @@ const COUNTED = {
     "Lock events per hosted group; for the cluster total, take the maximum per group and sum over groups",
   paxlock_lock_wait_seconds: "Time that granted requests spent in the queue, in hosted groups",
   paxlock_lock_hold_seconds: "Duration of ended holds, in hosted groups",
-  paxlock_redlock_conflicts_total:
-    "Times that a name was locked through both the Redlock ports and the main port in hosted groups, which is possible only below feature level 17",
 } as const;
 type CountedName = keyof typeof COUNTED;
 
@@ -438,7 +432,6 @@ export class Metrics {
   readonly #timesBySpelling = new Map<string, Times>();
   readonly #events = new Map<GroupId, Map<LockEventKind, { count: number }>>();
   readonly #timer: LockTimer;
-  readonly #stopConflicts: () => void;
   #unsubscribes: (() => void)[] | null = null;
 
   constructor(source: MetricsSource) {
@@ -472,12 +465,6 @@ export class Metrics {
       waited: histogram("paxlock_lock_wait_seconds"),
       held: histogram("paxlock_lock_hold_seconds"),
     });
-    const conflicts = new Counter({
-      ...described("paxlock_redlock_conflicts_total"),
-      registers: [this.#registry],
-    });
-    const filter = { kinds: ["redlock-conflict"], hostedOnly: true } as const;
-    this.#stopConflicts = source.events.subscribe(filter, ({ length }) => conflicts.inc(length));
     collectDefaultMetrics({ register: this.#registry });
     for (const row of ROWS) this.#add(row);
   }
@@ -530,7 +517,6 @@ export class Metrics {
 
   close(): void {
     for (const end of this.#unsubscribes ?? []) end();
-    this.#stopConflicts();
     this.#registry.clear();
   }
 

@@ -122,12 +122,6 @@ export class EventRecorder {
     this.list.push({ kind, group, index, position, name, db, key });
   }
 
-  redlockConflict(key: string): void {
-    const { demand, list, group, index, position } = this;
-    if (demand["redlock-conflict"] === 0) return;
-    list.push({ kind: "redlock-conflict", group, index, position, key });
-  }
-
   message(channel: string, message: string, sharded: boolean): void {
     this.position += 1;
     const { group, index, position } = this;

@@ -6,7 +6,7 @@
  *      event that nobody wants is not built, but it still uses up its position.
  * [E2] A script or transaction that is rolled back leaves no events.
  *
- * Four kinds are hints: `keys-read`, `lock-changed`, `cycle-possible` and `redlock-conflict`. A hint has no position of
+ * Three kinds are hints: `keys-read`, `lock-changed` and `cycle-possible`. A hint has no position of
  * its own and repeats that of the preceding event, so adding or dropping a hint renumbers nothing.
  */
 import type { ClientIdentity } from "../base/client-identity.ts";
@@ -113,12 +113,6 @@ export interface CyclePossibleEvent extends Numbered {
   readonly kind: "cycle-possible";
 }
 
-/** A name has become locked through both the Redlock ports and database 0 of the main port. */
-export interface RedlockConflictEvent extends Numbered {
-  readonly kind: "redlock-conflict";
-  readonly key: string;
-}
-
 /** The `operation` of a key event that no client command caused, such as an expiry. */
 export const NO_OPERATION = -1;
 
@@ -211,7 +205,6 @@ export type GroupEvent =
   | WaitEndedEvent
   | LockChangedEvent
   | CyclePossibleEvent
-  | RedlockConflictEvent
   | KeyChangedEvent
   | KeysReadEvent
   | FlushedEvent
@@ -234,11 +227,7 @@ export const PUBLISHED_KINDS: readonly EventKind[] = [
 ];
 
 /** The kinds that a restarted node must not deliver again while it replays its log. */
-export const ANNOUNCEMENT_KINDS: readonly EventKind[] = [
-  ...LOCK_EVENT_KINDS,
-  ...PUBLISHED_KINDS,
-  "redlock-conflict",
-];
+export const ANNOUNCEMENT_KINDS: readonly EventKind[] = [...LOCK_EVENT_KINDS, ...PUBLISHED_KINDS];
 
 export const EVENT_KINDS: readonly EventKind[] = [
   ...ANNOUNCEMENT_KINDS,

@@ -80,7 +80,6 @@ export function createTransport(parts: {
       release: VERSION,
       featureLevel: FEATURE_LEVEL,
       isEmpty: bootstrap.isEmpty,
-      ...(configuration.pinnedLevel === 0 ? {} : { pinnedLevel: configuration.pinnedLevel }),
       address: configuration.peers.find(({ id }) => id === meta.nodeId)?.address ?? "",
       site: `${hostname()} ${formatEndpoint(listener.endpoint)}`,
     },

@@ -106,7 +106,7 @@ export class PeerTransport implements Transport {
   readonly #seceded = new Set<NodeId>();
   #lineage: Lineage | null = null;
   /** The feature levels that each node reported when it last connected. */
-  readonly #featureLevels = new Map<NodeId, Pick<Identity, "featureLevel" | "pinnedLevel">>();
+  readonly #featureLevels = new Map<NodeId, number>();
   /** Incoming connections that are in the handshake, or were rejected and have not closed yet. */
   readonly #answers = new Set<Answer>();
   readonly #probes = new Set<Dial>();
@@ -207,11 +207,7 @@ export class PeerTransport implements Transport {
   }
 
   featureLevelOf(node: NodeId): number | undefined {
-    return this.#featureLevels.get(node)?.featureLevel;
-  }
-
-  pinnedLevelOf(node: NodeId): number | undefined {
-    return this.#featureLevels.get(node)?.pinnedLevel;
+    return this.#featureLevels.get(node);
   }
 
   problemOf(node: NodeId): LinkProblem | null {
@@ -474,7 +470,7 @@ export class PeerTransport implements Transport {
     peer.knock = null;
     this.#rememberIp(peer, link);
     this.#removedBy.delete(peer.id);
-    this.#featureLevels.set(peer.id, other);
+    this.#featureLevels.set(peer.id, other.featureLevel);
     this.#rejections.clear(peer.id);
     peer.announced = other.address;
     peer.full = false;

@@ -72,7 +72,6 @@ const EVENTS = {
   document: { ...NUMBERED, name: text },
   record: { ...NUMBERED, name: text },
   gap: NUMBERED,
-  "redlock-conflict": { ...NUMBERED, key: text },
 } satisfies Record<EventKind, object>;
 
 export const eventKind: Field<EventKind> = oneOf(

@@ -229,15 +229,14 @@ suite("cli/init", (test) => {
     });
   });
 
-  test("a new member inherits hold-feature-level, but the nodes of a restore do not", async () => {
+  test("a new member and the nodes of a restore inherit added options", async () => {
     await withGenerated(async (files) => {
-      appendFileSync(join(files.root, "node-3/node.conf"), "Hold-Feature-Level 16\ngroups 2\n");
+      appendFileSync(join(files.root, "node-3/node.conf"), "groups 2\n");
       await files.init("--replace 3");
-      assert.is(files.node(4).pinnedLevel, 16);
+      assert.is(files.node(4).groups, 2);
 
       await files.init("--restore");
 
-      assert.is(files.node(1).pinnedLevel, 0);
       assert.match(files.read("node-1/node.conf"), /^groups 2$/m);
     });
   });

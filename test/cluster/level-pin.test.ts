@@ -1,4 +1,4 @@
-/** `--hold-feature-level` and PAXOS.UPGRADE. `upgrade/rolling.e2e.ts` rolls back to a real earlier release. */
+/** PAXOS.UPGRADE. `upgrade/rolling.e2e.ts` rolls back to a real earlier release. */
 // runner: slow
 import fc from "fast-check";
 import * as assert from "uvu/assert";
@@ -7,17 +7,16 @@ import { OK } from "../../src/base/reply.ts";
 import { statusText } from "../../src/cli/admin/status-text.ts";
 import { viewCluster } from "../../src/commands/paxos/cluster-view.ts";
 import { readStatus, statusReply } from "../../src/admin/status.ts";
-import { FEATURE_LEVEL, FEATURES, ROLLBACK_LEVEL_MIN } from "../../src/machine/feature-level.ts";
+import { FEATURE_LEVEL, LEAST_FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { isWrite, levelOf } from "../../src/machine/operations/table.ts";
 import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
-import { get, setNx } from "../replica/world.ts";
+import { setNx } from "../replica/world.ts";
 import { suite } from "../support/suite.ts";
 import { kinds, operationOf } from "../wire/samples.ts";
 import { placedWorld, restart } from "./placement/placed-world.ts";
 
-/** A feature level below that of PAXOS.PREFER, which the tests use as a held feature. */
-const OLD = FEATURES.leaderPreference - 1;
-const ALL_HELD = { 1: OLD, 2: OLD, 3: OLD };
+/** The feature level of the previous release. */
+const OLD = LEAST_FEATURE_LEVEL;
 
 /** The distinct feature levels that the running nodes see in their groups. */
 function levels(world: ClusterWorld): number[] {
@@ -63,6 +62,18 @@ function install(
     world.pass(2_000);
     world.until("every group has a leader", () => world.allLed());
   }
+}
+
+/** Starts a cluster of the previous release, holds its level, and upgrades all nodes. */
+function heldWorld(
+  start: (options: { featureLevels: Record<NodeId, number> }) => ClusterWorld,
+): ClusterWorld {
+  const featureLevels = Object.fromEntries([1, 2, 3, 4, 5, 6].map((id) => [id, OLD]));
+  const world = start({ featureLevels });
+  world.pass(2_000);
+  assert.is(run(world, 1, "paxos.upgrade hold"), `${OLD}`);
+  install(world, featureLevels, FEATURE_LEVEL);
+  return world;
 }
 
 suite("cluster/level-pin", (test) => {
@@ -139,19 +150,6 @@ suite("cluster/level-pin", (test) => {
     assert.not.match(status(world), "held");
   });
 
-  test("PAXOS.UPGRADE HOLD fails on every node of a cluster below its level, and names the option", () => {
-    const before = FEATURES.levelHold - 1;
-    for (const options of [{ featureLevels: { 2: before } }, { heldLevels: { 2: before } }]) {
-      const world = ClusterWorld.ready(options);
-      writeEverywhere(world);
-      for (const { id } of world.nodes)
-        assert.match(
-          run(world, id, "paxos.upgrade hold"),
-          /^ERR .* no effect.*--hold-feature-level/,
-        );
-    }
-  });
-
   test("idle groups reach the level that all nodes allow without a write, and then log nothing", () => {
     const featureLevels = { 3: OLD };
     const world = ClusterWorld.ready({ groups: 4, featureLevels });
@@ -169,38 +167,20 @@ suite("cluster/level-pin", (test) => {
     restsAt(FEATURE_LEVEL);
   });
 
-  test("--hold-feature-level on one node pins the feature level of every group, whichever node leads", () => {
-    const world = ClusterWorld.ready({ heldLevels: { 3: OLD } });
+  test("a hold of the previous release keeps every group at its level, whichever node leads", () => {
+    const world = heldWorld((options) => ClusterWorld.ready(options));
     for (const leader of [1, 2, 3]) {
       assert.is(run(world, 1, `paxos.handover 0 ${leader}`), "OK");
       writeEverywhere(world);
     }
-    assert.match(
-      status(world),
-      `feature level in use: ${OLD}, supported by all nodes: ${FEATURE_LEVEL}`,
-    );
-    assert.match(
-      status(world),
-      "awaits confirmation (held by node 3); run PAXOS.UPGRADE CONFIRM, or",
-    );
-    assert.match(run(world, 1, "paxos.prefer node 1"), "the upgrade awaits confirmation");
-    assert.equal(
-      [world.node(3).core.outbound.featureLevelOf(1), world.node(3).core.catalog.supportedLevel],
-      [OLD, OLD],
-    );
-
-    world.node(3).kill();
-    writeEverywhere(world);
-
+    const { outbound, catalog } = world.node(3).core;
+    assert.equal([outbound.featureLevelOf(1), catalog.supportedLevel], [OLD, OLD]);
     assert.equal(levels(world), [OLD]);
-    assert.match(
-      run(world, 1, "paxos.upgrade confirm"),
-      /^TRYAGAIN .* node 3, which cannot be reached/,
-    );
+    assert.match(status(world), `or roll back to a release with feature level ${OLD}`);
   });
 
   test("no operation above the held feature level reaches the log, even if its command does not check", () => {
-    const world = ClusterWorld.ready({ groups: 1, heldLevels: { 3: OLD } });
+    const world = heldWorld((options) => ClusterWorld.ready(options));
     const held = kinds
       .flatMap((kind) => fc.sample(operationOf(kind), { numRuns: 1, seed: 1 }))
       .filter((operation) => isWrite(operation) && levelOf(operation) > OLD);
@@ -217,98 +197,8 @@ suite("cluster/level-pin", (test) => {
     }
   });
 
-  test("PAXOS.UPGRADE CONFIRM raises the feature level of idle groups at once, and survives restarts with --hold-feature-level", () => {
-    for (const nodes of [1, 3]) {
-      const world = ClusterWorld.ready({ nodes, heldLevels: ALL_HELD });
-      writeEverywhere(world);
-      const asked = nodes === 1 ? world.node(1) : world.follower(0);
-
-      assert.is(run(world, asked.id, "paxos.upgrade confirm"), "OK");
-
-      assert.ok(asked.core.groups.every(({ summary }) => summary.level === FEATURE_LEVEL));
-      for (const node of world.nodes) node.kill();
-      for (const node of world.nodes) node.start();
-      world.until("every group has a leader", () => world.allLed());
-      world.pass(1_000);
-      assert.equal(levels(world), [FEATURE_LEVEL]);
-      assert.not.match(status(world), "confirmation");
-      for (const line of ["paxos.prefer node 1", "paxos.upgrade confirm"])
-        assert.is(run(world, 1, line), "OK");
-    }
-  });
-
-  test("an upgrade cannot be confirmed while a node runs the old release", () => {
-    const world = ClusterWorld.ready({ featureLevels: { 2: OLD }, heldLevels: { 1: OLD, 3: OLD } });
-    writeEverywhere(world);
-
-    assert.match(run(world, 1, "paxos.upgrade confirm"), "the release of node 2 does not support");
-    assert.match(
-      status(world),
-      "(held by nodes 1, 3); run PAXOS.UPGRADE CONFIRM once all nodes run",
-    );
-  });
-
-  test("--hold-feature-level does not lower the feature level in use, even on a joining node", () => {
-    const heldLevels: Record<NodeId, number> = {};
-    const world = ClusterWorld.ready({ heldLevels });
-    writeEverywhere(world);
-    Object.assign(heldLevels, ALL_HELD, { 4: OLD });
-    restart(world.node(2));
-    const joined = world.join(4);
-    assert.is(run(world, 1, "paxos.addnode 4 host:4"), "OK");
-    world.pass(5_000);
-
-    assert.is(world.answered(joined.read(1, get("1"))), "v");
-    assert.equal(levels(world), [FEATURE_LEVEL]);
-    assert.is(joined.core.catalog.supportedLevel, FEATURE_LEVEL);
-    assert.not.match(status(world), "confirmation");
-  });
-
-  test("--hold-feature-level does not raise the level in use, and status suggests a rollback only if one is possible", () => {
-    const advice = new Map([
-      [1, "; a rollback is not possible"],
-      [ROLLBACK_LEVEL_MIN - 1, "; a rollback is not possible"],
-      [ROLLBACK_LEVEL_MIN, `, or roll back to a release with feature level ${ROLLBACK_LEVEL_MIN}`],
-    ]);
-    for (const [level, text] of advice) {
-      const featureLevels: Record<NodeId, number> = { 1: level, 2: level, 3: level };
-      const heldLevels: Record<NodeId, number> = {};
-      const world = ClusterWorld.ready({ featureLevels, heldLevels });
-      writeEverywhere(world);
-
-      for (const node of world.nodes) {
-        [featureLevels[node.id], heldLevels[node.id]] = [FEATURE_LEVEL, FEATURE_LEVEL - 1];
-        restart(node);
-        world.until("every group has a leader", () => world.allLed());
-        writeEverywhere(world);
-      }
-
-      assert.equal(levels(world), [level]);
-      assert.match(status(world), `run PAXOS.UPGRADE CONFIRM${text}\n`);
-      assert.is(run(world, 1, "paxos.upgrade confirm"), "OK");
-      world.pass(1_000);
-      assert.equal(levels(world), [FEATURE_LEVEL]);
-    }
-  });
-
-  test("the upgrade steps also work for a release that keeps the feature level", () => {
-    const heldLevels: Record<NodeId, number> = {};
-    const world = ClusterWorld.ready({ heldLevels });
-    writeEverywhere(world);
-    for (const node of world.nodes) {
-      heldLevels[node.id] = FEATURE_LEVEL;
-      restart(node);
-      world.until("every group has a leader", () => world.allLed());
-      writeEverywhere(world);
-    }
-
-    assert.equal(levels(world), [FEATURE_LEVEL]);
-    assert.not.match(status(world), "confirmation");
-    assert.is(run(world, 2, "paxos.upgrade confirm"), "OK");
-  });
-
   test("with placement, a node also holds the feature level of groups that it does not host", () => {
-    const world = placedWorld({ heldLevels: { 3: OLD } });
+    const world = heldWorld(placedWorld);
     writeEverywhere(world);
     assert.equal(levels(world), [OLD]);
 

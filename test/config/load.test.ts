@@ -4,7 +4,6 @@ import * as assert from "uvu/assert";
 import type { Configuration } from "../../src/config/configuration.ts";
 import type { LoadInput } from "../../src/config/load.ts";
 import { loadConfiguration } from "../../src/config/load.ts";
-import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { suite } from "../support/suite.ts";
 
 type Case = Partial<Pick<LoadInput, "argv" | "env">> & {
@@ -267,12 +266,6 @@ suite("config/load", (test) => {
     for (const given of ["a", "a b\n", "a\r\n", "voilà"]) assert.equal(file(given).warnings, []);
   });
 
-  test("--hold-feature-level accepts the level of this release", () => {
-    const argv = ["--hold-feature-level", String(FEATURE_LEVEL)];
-
-    assert.is(load({ argv }).pinnedLevel, FEATURE_LEVEL);
-  });
-
   test("invalid input gives a one-line error with its source, value and remedy", () => {
     const cases: [Case, string][] = [
       [
@@ -286,6 +279,18 @@ suite("config/load", (test) => {
       [
         { env: { PAXLOCK_ENV_PORT: "1" } },
         'unknown environment variable PAXLOCK_ENV_PORT (did you mean PAXLOCK_TLS_PORT?); see "paxlock help serve"',
+      ],
+      [
+        { argv: ["--hold-feature-level", "17"] },
+        "unknown option --hold-feature-level; remove it, and run PAXOS.UPGRADE HOLD before an upgrade that must stay reversible",
+      ],
+      [
+        { env: { PAXLOCK_REDLOCK_QUORUM: "2" } },
+        "unknown environment variable PAXLOCK_REDLOCK_QUORUM; remove it, because the first vote on a Redlock port takes the lock",
+      ],
+      [
+        { argv: ["--config", "c"], files: { "/srv/c": text("port 1\nRedlock-Quorum 2\n") } },
+        "unknown option in line 2 of c: redlock-quorum; remove it, because the first vote on a Redlock port takes the lock",
       ],
       [{ argv: ["--appendonly", "yes"] }, 'unknown option --appendonly; see "paxlock help serve"'],
       [{ argv: ["-p", "1"] }, 'unknown option -p; see "paxlock help serve"'],

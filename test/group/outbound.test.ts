@@ -23,7 +23,7 @@ function bodiesOf(queue: (outbound: Outbound) => void): number[][] {
     send: (_: number, body: Uint8Array) =>
       bodies.push((decodePeerBody(body) as PeerMessage[]).map(batchLength)) > 0,
   };
-  const pin = new LevelPin(0, false, () => FEATURE_LEVEL);
+  const pin = new LevelPin(() => FEATURE_LEVEL);
   const outbound = new Outbound({ transport, storage: { logEnd: 0 } }, pin, () => undefined);
   queue(outbound);
   outbound.flush();

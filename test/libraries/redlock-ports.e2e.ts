@@ -9,11 +9,11 @@ import { freePort } from "../support/ports.ts";
 import { suite } from "../support/suite.ts";
 import { until } from "./support.ts";
 
-/** With placement, some of these nodes have no replica of the lock's group. The quorum no longer matters. */
+/** With placement, some of these nodes have no replica of the lock's group. */
 const CLUSTER = {
   nodes: 4,
   doors: ["redlock", "http"],
-  args: ["--redlock-quorum", "4", "--replicas", "3", "--groups", "2"],
+  args: ["--replicas", "3", "--groups", "2"],
 } as const;
 
 suite(
@@ -72,7 +72,6 @@ suite(
           await next.release();
           assert.ok(Array.isArray(await waiter));
           assert.is(await onRedlockPort(4).set("job", "third", "PX", 60_000, "NX"), null);
-          assert.match(await http(1, "/metrics"), /^paxlock_redlock_conflicts_total 0$/m);
         } finally {
           for (const connection of connections) connection.disconnect();
         }

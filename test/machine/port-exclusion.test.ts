@@ -268,7 +268,6 @@ suite("machine/port-exclusion", (test) => {
       rig.apply(line === "flushdb" ? { kind: "flush", db: dbOf(1) } : commandOf(line, dbOf(1)));
 
       assert.equal([rig.answers(), rig.owner], [["of bob: granted"], "bob"]);
-      assert.equal(eventsOf(rig.machine, "redlock-conflict"), []);
     });
   }
 

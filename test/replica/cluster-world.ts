@@ -331,8 +331,6 @@ export interface ClusterOptions {
   readonly featureLevel?: number;
   /** The feature levels of single nodes, for a cluster with mixed releases. */
   readonly featureLevels?: Readonly<Record<NodeId, number>>;
-  /** The values of `--hold-feature-level`, by node. */
-  readonly heldLevels?: Readonly<Record<NodeId, number>>;
   /** Called at each start of a node. Returns true for `--bootstrap restore`. */
   readonly awaitsRestore?: (node: NodeId, boot: number) => boolean;
 }
@@ -421,7 +419,6 @@ export class TestNode {
       newGroup: (seed) => newGroup(parts, seed),
       zone: options.zones?.[this.id] ?? "",
       replicas: options.replicas?.[this.id] ?? 0,
-      pinnedLevel: options.heldLevels?.[this.id] ?? 0,
       enforcesAgreement: this.enforcesAgreement,
       divergences: {
         load: (group) => this.#divergences.get(group),
@@ -706,7 +703,6 @@ export class ClusterWorld {
         return true;
       },
       featureLevelOf: (id) => this.featureLevelOf(id),
-      pinnedLevelOf: (id) => this.options.heldLevels?.[id],
       directoryOf: (id) => {
         const isKnown = id === from.id || this.#links.has(pair(from.id, id));
         return this.options.hasDirectories === true && isKnown ? `directory ${id}` : null;

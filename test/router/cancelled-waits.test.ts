@@ -68,7 +68,7 @@ suite("router/cancelled-waits", (test) => {
   });
 
   test("below the feature level, a replaced wait gets nil", () => {
-    const { world, first, second } = start({ heldLevels: { 1: FEATURES.cancelledWaits - 1 } });
+    const { world, first, second } = start({ featureLevels: { 1: FEATURES.cancelledWaits - 1 } });
     const answer = first.ask(acquire("0k", "owner"));
     world.pass(100);
 

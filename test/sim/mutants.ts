@@ -307,8 +307,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a feature is used before all nodes know it",
     file: "replica/proposer.ts",
-    find: "if (id !== self) level = Math.min(level, outbound.allowedLevelOf(id));",
-    replace: "if (id === self) level = Math.max(level, outbound.allowedLevelOf(id));",
+    find: "if (id !== self) level = Math.min(level, outbound.releaseLevelOf(id));",
+    replace: "if (id === self) level = Math.max(level, outbound.releaseLevelOf(id));",
   },
   {
     title: "only group 0 obeys a hold of the feature level",

@@ -233,7 +233,7 @@ export class PaxlockCluster {
     await until(`node ${id} uses the feature level that all nodes allow`, async () => {
       const status = await this.status(id);
       if (status?.nodes.every(({ connected }) => connected) !== true) return false;
-      const level = Math.min(...status.nodes.map((one) => one.pinnedLevel ?? one.featureLevel));
+      const level = Math.min(...status.nodes.map((one) => one.featureLevel));
       return status.groups.every((group) => group.hosted === false || group.featureLevel >= level);
     });
   }

@@ -29,7 +29,7 @@ const lock = {
 } as const;
 
 /** The kinds of events that exist at the feature level of placement. */
-const eventsOfPlacement: readonly GroupEvent[] = [
+export const sampleEvents: readonly GroupEvent[] = [
   ...[...LOCK_KINDS, ...DENIAL_KINDS].map((kind): GroupEvent => ({ kind, ...lock })),
   ...Object.values(NOTIFICATION_KINDS).map((kind): GroupEvent => ({
     kind,
@@ -52,11 +52,6 @@ const eventsOfPlacement: readonly GroupEvent[] = [
   { kind: "document", ...numbered, name: "ownership" },
   { kind: "record", ...numbered, name: "alice" },
   { kind: "gap", ...numbered },
-];
-
-export const sampleEvents: readonly GroupEvent[] = [
-  ...eventsOfPlacement,
-  { kind: "redlock-conflict", ...numbered, key: "k" },
 ];
 
 const fronts = new Map([[1, new Map([["alice", 2]])]]);
@@ -103,7 +98,7 @@ const results: readonly FeedResult[] = [
     entries: [
       {
         index: 500,
-        events: eventsOfPlacement,
+        events: sampleEvents,
         origins: [{ index: 1, sequence: 90 }],
         ownership: null,
       },

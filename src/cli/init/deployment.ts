@@ -35,14 +35,7 @@ import {
   type Member,
 } from "./cluster.ts";
 import type { Directory, Files } from "./directory.ts";
-import {
-  NODE_CONF,
-  nodeFiles,
-  sharedOptions,
-  sharedPart,
-  withoutLevelHold,
-  type FirstStart,
-} from "./node-files.ts";
+import { NODE_CONF, nodeFiles, sharedOptions, sharedPart, type FirstStart } from "./node-files.ts";
 
 const NEXT_KEY = "next-ca.key";
 
@@ -103,8 +96,7 @@ export class Deployment {
     const model = nodeDirectory(
       before.members.reduce((one, other) => (other.id > one.id ? other : one)),
     );
-    const options = sharedPart(directory.read(`${model}/${NODE_CONF}`));
-    const shared = start === "restore" ? withoutLevelHold(options) : options;
+    const shared = sharedPart(directory.read(`${model}/${NODE_CONF}`));
     const created = new Map<string, Files>();
     for (const member of joining) {
       const files = { ...nodeFiles(next, member, start, shared), ...(await this.#secrets(member)) };

@@ -56,11 +56,6 @@ export function sharedPart(configuration: string): string {
   return lines.join("\n").trimStart();
 }
 
-/** Removes a forgotten `hold-feature-level`, which would start a new cluster at an old level. */
-export function withoutLevelHold(options: string): string {
-  return options.replace(/^[ \t]*hold-feature-level[ \t].*\n?/gim, "");
-}
-
 export function nodeFiles(
   cluster: Cluster,
   member: Member,

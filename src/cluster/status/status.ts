@@ -49,7 +49,7 @@ export function nodeStatus(
     ...linkProblem(context, id),
     ...outageOf(context, id),
     voter,
-    ...levelsOf(context, id),
+    featureLevel: releaseLevelOf(context, id),
     ...(map.placement === undefined ? {} : { zone: zoneOf(map, id) }),
   }));
   const { reservedNodeId, roster } = context.catalog;
@@ -116,15 +116,9 @@ function linkProblem({ outbound }: NodeContext, node: NodeId): Pick<MemberNode, 
   return problem === null ? {} : { problem };
 }
 
-function levelsOf(
-  { self, catalog, outbound }: NodeContext,
-  node: NodeId,
-): Pick<MemberNode, "featureLevel" | "pinnedLevel"> {
-  if (node !== self && !outbound.isConnected(node)) return { featureLevel: 0 };
-  const featureLevel = node === self ? catalog.releaseLevel : outbound.releaseLevelOf(node);
-  const pin = node === self ? outbound.pin.level : outbound.pinnedLevelOf(node);
-  const pinnedLevel = outbound.pin.levelUnder(pin, featureLevel);
-  return pinnedLevel < featureLevel ? { featureLevel, pinnedLevel } : { featureLevel };
+function releaseLevelOf({ self, catalog, outbound }: NodeContext, node: NodeId): number {
+  if (node === self) return catalog.releaseLevel;
+  return outbound.isConnected(node) ? outbound.releaseLevelOf(node) : 0;
 }
 
 function groupStatus({ self, clock, routes: { map } }: NodeContext, group: Group): GroupStatus {

@@ -7,7 +7,6 @@
 import type { GroupId, NodeId } from "../../base/ids.ts";
 import { NODE_ID_MAX } from "../../base/limits.ts";
 import { CERTIFICATE_OPTIONS, type CertificateStatus } from "../../base/tls-settings.ts";
-import { ROLLBACK_LEVEL_MIN } from "../../machine/feature-level.ts";
 import type {
   GroupStatus,
   NodeStatus,
@@ -99,8 +98,8 @@ export interface ClusterView {
   readonly tolerance: Tolerance;
   /** The feature level that all groups use; null if only nodes of version 0.1.0 answered. */
   readonly featureLevel: number | null;
-  /** Present while an upgrade is held back. All nodes support `supportedLevel`, and `heldBy` have `--hold-feature-level`. */
-  readonly upgrade?: { readonly supportedLevel: number; readonly heldBy: readonly NodeId[] };
+  /** Present while an upgrade is held back. All nodes support `supportedLevel`. */
+  readonly upgrade?: { readonly supportedLevel: number };
   /** The feature level that PAXOS.UPGRADE HOLD keeps. Absent without such a hold. */
   readonly heldLevel?: number;
   /** Absent if all nodes are equally preferred. `nodes` includes the nodes of the zones. */
@@ -157,7 +156,7 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
     };
   });
   const heldLevel = heldLevelOf(statuses);
-  const upgrade = pendingUpgrade(statuses, nodes, heldLevel);
+  const upgrade = pendingUpgrade(nodes, heldLevel);
   const lastBackupMs = Math.max(...statuses.map((status) => status.lastBackupMs ?? 0));
   return {
     cluster: asked.cluster,
@@ -257,40 +256,27 @@ function heldLevelOf(statuses: readonly NodeStatus[]): number | undefined {
   return statuses.toSorted((a, b) => applied(b) - applied(a))[0]?.heldLevel;
 }
 
-function pendingUpgrade(
-  statuses: readonly NodeStatus[],
-  nodes: readonly ViewNode[],
-  heldLevel = Infinity,
-): PendingUpgrade | null {
-  const heldBy = statuses
-    .filter((status) =>
-      status.nodes.some((each) => each.node === status.node && each.pinnedLevel !== undefined),
-    )
-    .map(({ node }) => node)
-    .sort((a, b) => a - b);
-  const supportedLevel = Math.min(...nodes.map(({ featureLevel }) => featureLevel ?? Infinity));
-  const isHeld = heldBy.length > 0 || nodes.some((node) => (node.featureLevel ?? 0) > heldLevel);
-  return isHeld ? { supportedLevel, heldBy } : null;
+function pendingUpgrade(nodes: readonly ViewNode[], heldLevel = Infinity): PendingUpgrade | null {
+  if (!nodes.some(({ featureLevel }) => (featureLevel ?? 0) > heldLevel)) return null;
+  return { supportedLevel: Math.min(...nodes.map(({ featureLevel }) => featureLevel ?? Infinity)) };
 }
 
 function upgradeWarning(
-  { heldBy, supportedLevel }: PendingUpgrade,
+  { supportedLevel }: PendingUpgrade,
   nodes: readonly ViewNode[],
   statuses: readonly NodeStatus[],
 ): string {
   const isReady = nodes.every(({ featureLevel }) => featureLevel === supportedLevel);
-  const pins = `${heldBy.length === 1 ? "node" : "nodes"} ${heldBy.join(", ")}`;
-  const held = `held by ${heldBy.length === 0 ? "PAXOS.UPGRADE HOLD" : pins}`;
   const when = isReady ? "" : " once all nodes run the new release";
   // One group at a higher feature level is enough for an older release to refuse the data directory.
   const levels = statuses.flatMap(({ groups }) => groups.map(({ featureLevel }) => featureLevel));
   const level = Math.max(...levels);
   const newest = Math.max(...nodes.map(({ featureLevel }) => featureLevel ?? 0));
   const rollback =
-    level >= ROLLBACK_LEVEL_MIN && level < newest
+    level < newest
       ? `, or roll back to a release with feature level ${level}`
       : "; a rollback is not possible";
-  return `an upgrade awaits confirmation (${held}); run PAXOS.UPGRADE CONFIRM${when}${rollback}`;
+  return `an upgrade awaits confirmation (held by PAXOS.UPGRADE HOLD); run PAXOS.UPGRADE CONFIRM${when}${rollback}`;
 }
 
 /** Returns the newest leader preference that any node reports, because a follower's copy may be outdated. */

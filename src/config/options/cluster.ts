@@ -1,6 +1,5 @@
 /** The options that the help lists under "Cluster". */
 import { CLUSTER_NODES_MAX, DEFAULT_NODE_CAPACITY } from "../../base/limits.ts";
-import { FEATURE_LEVEL } from "../../machine/feature-level.ts";
 import { PEER_ADDRESS } from "../network-values.ts";
 import { MB, GB, MILLISECONDS, SIZE, YES_OR_NO, FILE } from "./common.ts";
 import type { Option } from "./kinds.ts";
@@ -79,19 +78,6 @@ export const CLUSTER_OPTIONS = [
     meaning: "The node's failure domain, such as a rack. Placement and PAXOS.PREFER use it.",
     zero: "empty: the node shares a zone with no other node",
     danger: "Use at least three zones.",
-  },
-  {
-    name: "hold-feature-level",
-    section: "Cluster",
-    kind: "integer",
-    placeholder: "level",
-    default: 0,
-    min: 0,
-    max: FEATURE_LEVEL,
-    meaning:
-      "Keeps the cluster at this feature level until PAXOS.UPGRADE CONFIRM, so that an upgrade can be rolled back. Use the level that paxlock status shows before the upgrade. From level 17, PAXOS.UPGRADE HOLD does this without an option.",
-    zero: "the level rises as soon as all nodes are upgraded",
-    danger: "Features of higher levels are unavailable until you confirm.",
   },
   {
     name: "bootstrap",

@@ -8,12 +8,7 @@ import type { EventKind, GroupEvent } from "../../../src/machine/events.ts";
 import type { BuiltEvents, Checker, Step } from "./checker.ts";
 import { Violation } from "./checker.ts";
 
-const HINTS: readonly EventKind[] = [
-  "keys-read",
-  "lock-changed",
-  "cycle-possible",
-  "redlock-conflict",
-];
+const HINTS: readonly EventKind[] = ["keys-read", "lock-changed", "cycle-possible"];
 
 export class SameEvents implements Checker {
   readonly name = "replicas yield the same events [E1]";
