@@ -526,20 +526,7 @@ function isList(option: Option): boolean {
   return option.kind === "addresses" || option.kind === "peers" || option.kind === "sinks";
 }
 
-/** The options of the previous release that no longer exist. */
-const REMOVED = new Map([
-  ["hold-feature-level", "and run PAXOS.UPGRADE HOLD before an upgrade that must stay reversible"],
-  ["redlock-quorum", "because the first vote on a Redlock port takes the lock"],
-]);
-
 function unknown(what: string, name: string, names: Iterable<string>): Problem {
-  const remedy = REMOVED.get(
-    name
-      .replace(/^(--|PAXLOCK_)/, "")
-      .replaceAll("_", "-")
-      .toLowerCase(),
-  );
-  if (remedy !== undefined) return new Problem(`unknown ${what} ${name}; remove it, ${remedy}`);
   return new Problem(`unknown ${what} ${unknownName(name, names)}; ${HELP}`);
 }
 

@@ -7,10 +7,15 @@ const NAME = /^(?:[\w-]*?(?:requirepass|password|(?:master|primary)auth|file[-_]
 
 const NAME_LENGTH_MAX = 100;
 
+/** The options of the previous release that no longer exist, with the remedy. */
+const REMOVED = new Map([
+  ["hold-feature-level", "run PAXOS.UPGRADE HOLD before an upgrade that must stay reversible"],
+  ["redlock-quorum", "the first vote on a Redlock port takes the lock"],
+]);
+
 /** Returns the part of `typed` that is safe to print, and a suggestion from `names`. */
 export function unknownName(typed: string, names: Iterable<string>): string {
-  const guess = guessOf(typed, names);
-  return `${shown(typed)}${guess === null ? "" : ` (did you mean ${guess}?)`}`;
+  return `${shown(typed)}${adviceOf(typed, names)}`;
 }
 
 /** The line may be a password, because the wrong file was named. It is shown only if it resembles a directive. */
@@ -19,10 +24,17 @@ export function unknownLine(where: string, line: FileLine, names: readonly strin
   const word = /^[\w-]*/.exec(name)?.[0] ?? "";
   if (word !== name && names.includes(word))
     return `unknown option in ${where}: ${word}… (did you mean ${word}? Only a space may follow a name)`;
-  const guess = guessOf(name, names);
-  const isShown = values.length > 0 && (guess !== null || /^[a-z]+(-[a-z]+)+$/.test(name));
-  const advice = guess === null ? "" : ` (did you mean ${guess}?)`;
+  const advice = adviceOf(name, names);
+  const isShown = values.length > 0 && (advice !== "" || /^[a-z]+(-[a-z]+)+$/.test(name));
   return `unknown option in ${where}${isShown ? `: ${shown(name)}` : ""}${advice}`;
+}
+
+function adviceOf(typed: string, names: Iterable<string>): string {
+  const option = typed.replace(/^(--|PAXLOCK_)/, "");
+  const remedy = REMOVED.get(option.replaceAll("_", "-").toLowerCase());
+  if (remedy !== undefined) return ` (it no longer exists, so delete it: ${remedy})`;
+  const guess = guessOf(typed, names);
+  return guess === null ? "" : ` (did you mean ${guess}?)`;
 }
 
 function shown(typed: string): string {

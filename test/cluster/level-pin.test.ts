@@ -1,6 +1,5 @@
 /** PAXOS.UPGRADE. `upgrade/rolling.e2e.ts` rolls back to a real earlier release. */
 // runner: slow
-import fc from "fast-check";
 import * as assert from "uvu/assert";
 import type { NodeId } from "../../src/base/ids.ts";
 import { OK } from "../../src/base/reply.ts";
@@ -8,11 +7,10 @@ import { statusText } from "../../src/cli/admin/status-text.ts";
 import { viewCluster } from "../../src/commands/paxos/cluster-view.ts";
 import { readStatus, statusReply } from "../../src/admin/status.ts";
 import { FEATURE_LEVEL, LEAST_FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
-import { isWrite, levelOf } from "../../src/machine/operations/table.ts";
+import { definitionOf } from "../../src/machine/operations/table.ts";
 import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
 import { setNx } from "../replica/world.ts";
 import { suite } from "../support/suite.ts";
-import { kinds, operationOf } from "../wire/samples.ts";
 import { placedWorld, restart } from "./placement/placed-world.ts";
 
 /** The feature level of the previous release. */
@@ -181,19 +179,16 @@ suite("cluster/level-pin", (test) => {
 
   test("no operation above the held feature level reaches the log, even if its command does not check", () => {
     const world = heldWorld((options) => ClusterWorld.ready(options));
-    const held = kinds
-      .flatMap((kind) => fc.sample(operationOf(kind), { numRuns: 1, seed: 1 }))
-      .filter((operation) => isWrite(operation) && levelOf(operation) > OLD);
-    assert.ok(held.length > 0);
-
-    for (const node of world.nodes) {
-      for (const operation of held) {
-        assert.match(
-          textOf(world.answered(node.write(0, operation))),
-          "confirm the upgrade",
-          operation.kind,
-        );
-      }
+    const operation = setNx("k", "v");
+    const definition = definitionOf(operation);
+    const { level } = definition;
+    // Not every feature level adds an operation.
+    Object.assign(definition, { level: () => FEATURE_LEVEL });
+    try {
+      for (const node of world.nodes)
+        assert.match(textOf(world.answered(node.write(0, operation))), "confirm the upgrade");
+    } finally {
+      Object.assign(definition, { level });
     }
   });
 

@@ -282,15 +282,15 @@ suite("config/load", (test) => {
       ],
       [
         { argv: ["--hold-feature-level", "17"] },
-        "unknown option --hold-feature-level; remove it, and run PAXOS.UPGRADE HOLD before an upgrade that must stay reversible",
+        'unknown option --hold-feature-level (it no longer exists, so delete it: run PAXOS.UPGRADE HOLD before an upgrade that must stay reversible); see "paxlock help serve"',
       ],
       [
         { env: { PAXLOCK_REDLOCK_QUORUM: "2" } },
-        "unknown environment variable PAXLOCK_REDLOCK_QUORUM; remove it, because the first vote on a Redlock port takes the lock",
+        'unknown environment variable PAXLOCK_REDLOCK_QUORUM (it no longer exists, so delete it: the first vote on a Redlock port takes the lock); see "paxlock help serve"',
       ],
       [
         { argv: ["--config", "c"], files: { "/srv/c": text("port 1\nRedlock-Quorum 2\n") } },
-        "unknown option in line 2 of c: redlock-quorum; remove it, because the first vote on a Redlock port takes the lock",
+        'unknown option in line 2 of c: redlock-quorum (it no longer exists, so delete it: the first vote on a Redlock port takes the lock); see "paxlock help serve"',
       ],
       [{ argv: ["--appendonly", "yes"] }, 'unknown option --appendonly; see "paxlock help serve"'],
       [{ argv: ["-p", "1"] }, 'unknown option -p; see "paxlock help serve"'],
