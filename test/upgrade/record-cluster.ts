@@ -75,7 +75,7 @@ async function removeNode(cluster: PaxlockCluster, client: RespClient): Promise<
   let reply = "";
   await until(
     () => `node 3 is removed: ${reply}`,
-    async () => (reply = textOf(await client.call("PAXOS.REMOVENODE", 3))) === "OK",
+    async () => /^OK|is no member/.test((reply = textOf(await client.call("PAXOS.REMOVENODE", 3)))),
   );
   await cluster.node(3).destroy();
 }
@@ -103,10 +103,12 @@ async function record(cluster: PaxlockCluster, scratch: string, stall: string): 
   const workers = ["a", "b"].map(async (owner) => churn(await load.connect(), owner));
   if (scene === "replaced") await addNode(cluster, client);
   await load.run("logged", featureLevel);
+  if (scene === "replaced") {
+    writeFileSync(stall, "");
+    await removeNode(cluster, client);
+  }
   if (scene !== "absent" && featureLevel >= 6) await taken(client, "PAXOS.REPLICAS", 3);
   if (scene === "grown") await addNode(cluster, client);
-  writeFileSync(stall, "");
-  if (scene === "replaced") await removeNode(cluster, client);
   await takeLocks(client, "middle");
   const nodes = scene === "absent" ? [2, 1] : scene === "grown" ? [3, 2, 4, 1] : [2, 4, 1];
   const killed = nodes.map((id) => cluster.node(id));
@@ -130,7 +132,7 @@ async function record(cluster: PaxlockCluster, scratch: string, stall: string): 
     ...nodes.map((id) => basename(cluster.directory(id))),
   ]);
 
-  rmSync(stall);
+  rmSync(stall, { force: true });
   await Promise.all(nodes.map(async (id) => cluster.node(id).restart()));
   const restarted = await cluster.node(1).client();
   let locks: readonly ReportedLock[] = [];
