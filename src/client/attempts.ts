@@ -13,11 +13,7 @@ import { classify, NoAnswer, TimedOut } from "./failures.ts";
 import type { RawReply } from "./link.ts";
 import type { SharedConnections } from "./shared-connections.ts";
 
-/**
- * Sends a command. Pass `unordered` if a copy that is still in flight could undo the caller's next request. Such an
- * attempt ends at its timeout, so that only the newest attempt can supply the result.
- */
-type Call = (args: readonly string[], order?: "unordered") => Promise<RawReply>;
+type Call = (args: readonly string[]) => Promise<RawReply>;
 
 /** Makes one attempt with `call`. Used for requests whose arguments differ between attempts. */
 export type Command = (call: Call) => Promise<RawReply>;
@@ -36,8 +32,6 @@ export type TimedReply = Pick<Answer, "reply" | "sentMs">;
 
 interface Attempt {
   readonly sentMs: number;
-  isUnordered: boolean;
-  isOverdue: boolean;
   /** Fails the call in flight. */
   reject: (error: Error) => void;
 }
@@ -97,19 +91,12 @@ export class Attempts {
       noConnection,
     );
     if (this.isOver) throw new NoAnswer("the request has ended", false);
-    const attempt: Attempt = {
-      sentMs: clock.nowMs(),
-      isUnordered: false,
-      isOverdue: false,
-      reject: () => undefined,
-    };
+    const attempt: Attempt = { sentMs: clock.nowMs(), reject: () => undefined };
     const result = this.#send(connection, attempt);
     this.#inFlight.set(attempt, result);
     return within(clock, result, Math.max(1, startMs + timeoutMs - attempt.sentMs), () => {
-      attempt.isOverdue = true;
       this.#connections.retire(connection);
-      if (attempt.isUnordered) abandon(attempt);
-      else void this.#awaitOverdue(result);
+      void this.#awaitOverdue(result);
       return new TimedOut(missing("reply"), true);
     });
   }
@@ -125,11 +112,8 @@ export class Attempts {
   }
 
   async #send(connection: Connection, attempt: Attempt): Promise<Answer> {
-    const call: Call = async (args, order) => {
-      attempt.isUnordered = order === "unordered";
-      if (this.isOver || (attempt.isUnordered && attempt.isOverdue)) {
-        throw new NoAnswer("the attempt was abandoned", false);
-      }
+    const call: Call = async (args) => {
+      if (this.isOver) throw new NoAnswer("the attempt was abandoned", false);
       return new Promise((resolve, reject) => {
         attempt.reject = reject;
         connection.call(args, Infinity).then(resolve, reject);

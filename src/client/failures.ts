@@ -60,8 +60,6 @@ const NODE_FAILURES = new Set(["TRYAGAIN", "CLUSTERDOWN", "UNKNOWN", "MISCONF", 
 /** Other QUOTA errors, such as too many locks, do not end after a known time. */
 const RATE_LIMIT = /^QUOTA .* come back in (\d+) ms$/;
 
-const UNSUPPORTED = /^ERR syntax error/;
-
 const SESSION_ENDING = /^TRYAGAIN the lock is bound to a disconnected session/;
 
 /** The errors of OpenSSL and Node.js for a rejected certificate or protocol. */
@@ -85,11 +83,6 @@ export function classify(thrown: unknown): Failure {
     retry: isOfNode ? "elsewhere" : "never",
     mayHaveRun: code === "UNKNOWN",
   };
-}
-
-/** True if the server rejected an option, because it is too old or its upgrade is not confirmed yet. */
-export function isUnsupported(thrown: unknown): thrown is ServerError {
-  return thrown instanceof ServerError && UNSUPPORTED.test(thrown.message);
 }
 
 /** True if a bound lock ends within the grace period unless its session is resumed. */

@@ -1,5 +1,5 @@
 /** Sends LOCK.BREAK and LOCK.REVOKE in such a way that a retry cannot hit the lock's next holder. */
-import { quoted, RefusedError, UnavailableError } from "./errors.ts";
+import { quoted, UnavailableError } from "./errors.ts";
 import { readNumber } from "./replies.ts";
 import type { Tools } from "./tools.ts";
 
@@ -28,19 +28,10 @@ export async function intervene(
   const verb = VERBS[command];
   const args = [command, key, ...(reason === "" ? [] : ["REASON", reason])];
   if (token !== undefined) {
-    try {
-      const { reply, doubt } = await requester.send(verb, [...args, "TOKEN", String(token)]);
-      const count = readNumber(command, reply);
-      if (count > 0 || !doubt || command === "LOCK.REVOKE") return count;
-      return Number(await wasBroken(tools, key, reason, startMs));
-    } catch (thrown) {
-      const isUnsupported =
-        thrown instanceof RefusedError && thrown.message.includes("syntax error");
-      if (!isUnsupported) throw thrown;
-    }
-    // A cluster before 0.6.0 cannot check the token itself.
-    const holders = (await requester.info(key))?.holders ?? [];
-    if (!holders.some((holder) => holder.token === token)) return 0;
+    const { reply, doubt } = await requester.send(verb, [...args, "TOKEN", String(token)]);
+    const count = readNumber(command, reply);
+    if (count > 0 || !doubt || command === "LOCK.REVOKE") return count;
+    return Number(await wasBroken(tools, key, reason, startMs));
   }
   // The only attempt gets all of the time.
   const attemptMs = tools.settings.requestTimeoutMs;

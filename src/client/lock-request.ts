@@ -52,8 +52,6 @@ export const WITHDRAWALS_MAX = 256;
 export class LockRequest {
   /** The number of attempts that were granted, or may have been granted or queued. */
   openAttempts = 0;
-  /** True once an attempt may have joined the lock's queue. */
-  mayBeQueued = false;
   /** Resolves when the last attempt has ended and {@link openAttempts} is final. */
   lastAttempt: Promise<unknown> = Promise.resolve();
   readonly #tools: Tools;
@@ -205,7 +203,6 @@ export class LockRequest {
     return async (call) => {
       if (this.openAttempts === 0 && acquisition.tokens.length === 0) acquisition.restart();
       this.openAttempts += 1;
-      this.mayBeQueued ||= waitMs > 0;
       const attempt = command(call);
       this.lastAttempt = attempt.then(
         (reply) => {

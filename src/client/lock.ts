@@ -72,8 +72,7 @@ export interface Lock extends Held {
    * Converts a shared lock to an exclusive one without releasing it. The upgrade waits for the other readers, goes
    * ahead of all waiters, and gets a new {@link token}. Does nothing if the lock is already exclusive.
    *
-   * If the upgrade fails, the lock stays shared, unless `signal` reports its loss. With a server older than 0.6.0, a
-   * failed upgrade may still change the token.
+   * If the upgrade fails, the lock stays shared, unless `signal` reports its loss.
    *
    * @throws NotAcquiredError if other readers remain after `waitMs`. DeadlockError if another reader is also upgrading;
    * one of the two must then release the lock. LockLostError if the lock was lost before the grant. TypeError for

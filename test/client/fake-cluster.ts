@@ -3,8 +3,7 @@
  * cannot produce on demand: lost, late or missing replies, an unresponsive node with open connections, and
  * clock offsets.
  *
- * It supports only locks with one holder, and rejects numbered requests like a server older than 0.6.0.
- * Numbered requests are tested by `client.e2e.ts` and by the simulator.
+ * It supports only locks with one holder.
  */
 import type { AddressInfo, Server, Socket } from "node:net";
 import { createServer } from "node:net";
@@ -34,7 +33,7 @@ export interface Seen {
   readonly atMs: number;
 }
 
-type Reply = null | number | string | readonly Reply[];
+type Reply = null | number | string | Error | readonly Reply[];
 
 interface Grant {
   readonly owner: string;
@@ -43,11 +42,21 @@ interface Grant {
   sharedToken?: string | undefined;
   isShared: boolean;
   holds: number;
+  /** The only ID that has received the grant, or null. */
+  sequence: Sequence | null;
   endsMs: number;
   session: string;
 }
 
+/** The state of the numbered requests with one key, owner and ID. */
+interface Sequence {
+  number: number;
+  /** The tokens that the ID was granted and has not released. An upgrade adds a second one. */
+  tokens: string[];
+}
+
 interface Waiter {
+  readonly sequence: Sequence;
   readonly owner: string;
   readonly isShared: boolean;
   readonly ttlMs: number;
@@ -97,6 +106,7 @@ export class FakeCluster {
   readonly #frozen = new Map<number, (() => void)[]>();
   /** The last break of a key, as LOCK.INFO shows it. */
   readonly #breaks = new Map<string, { readonly reason: string; readonly atMs: number }>();
+  readonly #sequences = new Map<string, Sequence>();
   #tokens = 0;
   #sessions = 0;
   #ids = 0;
@@ -152,7 +162,7 @@ export class FakeCluster {
     this.#tokens += 1;
     const token = this.#tokens;
     const [isShared, endsMs] = [false, Infinity];
-    this.#held.set(key, { owner, token, isShared, holds: 1, endsMs, session: "" });
+    this.#held.set(key, { owner, token, isShared, holds: 1, sequence: null, endsMs, session: "" });
   }
 
   /** Breaks the lock and publishes the event on its channel. */
@@ -237,9 +247,8 @@ export class FakeCluster {
 
   #receive(link: Link, args: readonly string[]): void {
     const seen = { node: link.node, args, atMs: performance.now() };
-    const isNumbered = args.includes("SEQ");
-    if (!isNumbered) this.seen.push(seen);
-    const fate = isNumbered ? { error: "ERR syntax error" } : this.fate(seen);
+    this.seen.push(seen);
+    const fate = this.fate(seen);
     const before = link.answered;
     let answered = (): void => undefined;
     link.answered = new Promise<void>((resolve) => {
@@ -281,15 +290,20 @@ export class FakeCluster {
 
   #execute(link: Link, args: readonly string[], answer: (reply: Reply) => void): void {
     const [command = "", key = "", owner = "", number = "0"] = args;
+    const sequence = this.#advance(args);
+    if (sequence === null) return answer(new Error("STALE a newer request has been applied"));
+    const token = valueOf(args, "TOKEN");
     switch (command) {
       case "LOCK.ACQUIRE":
-        this.#acquire({ link, args, answer });
+        this.#acquire({ link, args, sequence, answer });
         return;
       case "LOCK.RENEW":
-        answer(this.#renew(key, { owner, ttlMs: Number(number), token: args[5] ?? "" }));
+        answer(this.#renew(key, { owner, ttlMs: Number(number), token: token ?? "" }));
         return;
       case "LOCK.RELEASE":
-        answer(this.#release(key, { owner, token: args[4] ?? null }));
+        this.#endWait(key, sequence);
+        if (args.includes("WITHDRAW")) answer(this.#withdraw(key, sequence, valueOf(args, "KEEP")));
+        else answer(this.#release(key, sequence, token));
         return;
       case "LOCK.CHECK":
         answer(
@@ -341,21 +355,46 @@ export class FakeCluster {
     }
   }
 
+  /** Returns null if the request is stale. */
+  #advance(args: readonly string[]): Sequence | null {
+    if (!args.includes("SEQ")) return { number: 0, tokens: [] };
+    const name = JSON.stringify([args[1], args[2], args.at(-2)]);
+    const sequence = this.#sequences.get(name) ?? { number: 0, tokens: [] };
+    if (Number(args.at(-1)) <= sequence.number) return null;
+    sequence.number = Number(args.at(-1));
+    this.#sequences.set(name, sequence);
+    return sequence;
+  }
+
+  #endWait(key: string, sequence: Sequence): void {
+    const queue = this.#queues.get(key) ?? [];
+    for (const waiter of queue.filter((each) => each.sequence === sequence)) {
+      leave(queue, waiter);
+      waiter.answer(null);
+    }
+  }
+
   #acquire({
     link,
     args,
+    sequence,
     answer,
   }: {
     readonly link: Link;
     readonly args: readonly string[];
+    readonly sequence: Sequence;
     readonly answer: (reply: Reply) => void;
   }): void {
     const [, key = "", owner = "", ttl = "0"] = args;
     const ttlMs = Number(ttl);
     const grant = this.#grant(key);
+    const token = valueOf(args, "TOKEN");
+    this.#endWait(key, sequence);
+    if (token !== null && !tokensOf(grant).includes(token)) return answer(null);
     if (grant?.owner === owner) {
+      if (grant.sequence !== sequence) grant.sequence = null;
       if (args.includes("REENTRANT")) {
-        grant.holds += 1;
+        if (!tokensOf(grant).some((each) => sequence.tokens.includes(each))) grant.holds += 1;
         grant.endsMs = Math.max(grant.endsMs, performance.now() + ttlMs);
       }
       const isShared = args.includes("SHARED");
@@ -367,6 +406,7 @@ export class FakeCluster {
         grant.token = this.#tokens;
       }
       grant.isShared = isShared;
+      sequence.tokens = tokensOf(grant);
       answer([String(grant.token), left(grant), grant.holds]);
       return;
     }
@@ -384,6 +424,7 @@ export class FakeCluster {
       older.answer(null);
     }
     const waiter: Waiter = {
+      sequence,
       owner,
       isShared: args.includes("SHARED"),
       ttlMs,
@@ -427,11 +468,13 @@ export class FakeCluster {
       token: this.#tokens,
       isShared: next.isShared,
       holds: 1,
+      sequence: next.sequence,
       endsMs: performance.now() + next.ttlMs,
       session: next.link.session,
     };
     if (next.ttlMs === 0) grant.endsMs = Infinity;
     this.#held.set(key, grant);
+    next.sequence.tokens = tokensOf(grant);
     next.answer([String(grant.token), left(grant), 1]);
   }
 
@@ -445,19 +488,27 @@ export class FakeCluster {
     return [String(grant.token), ttlMs];
   }
 
-  #release(
-    key: string,
-    { owner, token }: { readonly owner: string; readonly token: string | null },
-  ): Reply {
+  #release(key: string, sequence: Sequence, token: string | null): number {
     const grant = this.#grant(key);
-    if (grant?.owner === owner && grant.sharedToken === token) {
-      grant.sharedToken = undefined;
+    const isHeld = [sequence.tokens, tokensOf(grant)].every((all) => all.includes(token ?? ""));
+    if (grant === null || !isHeld) return 0;
+    sequence.tokens = sequence.tokens.filter((each) => each !== token);
+    if (grant.sharedToken === token) grant.sharedToken = undefined;
+    else if ((grant.holds -= 1) === 0) this.free(key);
+    return 1;
+  }
+
+  #withdraw(key: string, sequence: Sequence, kept: string | null): number {
+    const grant = this.#grant(key);
+    if (grant === null || String(grant.token) === kept) return 0;
+    if (grant.sharedToken === kept) {
+      Object.assign(grant, { token: Number(kept), sharedToken: undefined, isShared: true });
+      sequence.tokens = tokensOf(grant);
       return 1;
     }
-    if (grant?.owner !== owner || (token !== null && String(grant.token) !== token)) return 0;
-    grant.holds -= 1;
-    if (grant.holds === 0) this.free(key);
-    return 1;
+    // Another request of the owner relies on the same hold.
+    if (grant.holds === 1 && grant.sequence !== sequence) return 0;
+    return this.#release(key, sequence, String(grant.token));
   }
 
   #info(key: string): Reply {
@@ -488,6 +539,14 @@ export class FakeCluster {
   }
 }
 
+function valueOf(args: readonly string[], option: string): string | null {
+  return args.includes(option) ? (args[args.indexOf(option) + 1] ?? null) : null;
+}
+
+function tokensOf(grant: Grant | null): string[] {
+  return grant === null ? [] : [String(grant.token), grant.sharedToken ?? []].flat();
+}
+
 function leave(queue: Waiter[], waiter: Waiter): void {
   queue.splice(queue.indexOf(waiter), 1);
   clearTimeout(waiter.timer);
@@ -499,6 +558,7 @@ function left({ endsMs }: Grant): number {
 
 function encode(reply: Reply): string {
   if (reply === null) return "$-1\r\n";
+  if (reply instanceof Error) return `-${reply.message}\r\n`;
   if (typeof reply === "number") return `:${reply}\r\n`;
   if (typeof reply === "string") return `$${Buffer.byteLength(reply)}\r\n${reply}\r\n`;
   return `*${reply.length}\r\n${reply.map(encode).join("")}`;

@@ -522,18 +522,6 @@ suite("client/lock: lost, late and missing answers", (test) => {
     }
   });
 
-  test("the extra reentrant hold from a retried request is released at most once while the lock is in use", async () => {
-    await withClient({ nodes: 2 }, async ({ cluster, client }) => {
-      const acquired = first(1, "LOCK.ACQUIRE", "reply-lost");
-      const released = first(1, "LOCK.RELEASE", { doneAfterMs: 300 });
-      cluster.fate = (seen) => (seen.args[0] === "LOCK.RELEASE" ? released(seen) : acquired(seen));
-      const lock = await client.acquire("a", { reentrant: true });
-      await sleep(500);
-
-      assert.equal([cluster.owner("a"), cluster.holds("a")], [lock.owner, 1]);
-    });
-  });
-
   test("a request fails with UnavailableError within its timeout if no node is reachable", async () => {
     await withClient({ nodes: 2, requestTimeoutMs: 250 }, async ({ cluster, client }) => {
       const lock = await client.acquire("held", { ttlMs: 60_000 });
@@ -727,7 +715,10 @@ suite("client/lock: giving up", (test) => {
       await sleep(300);
 
       assert.is(cluster.owner("a"), held.owner);
-      assert.is(cluster.sent("LOCK.RELEASE").length, 0);
+      assert.equal(
+        cluster.sent("LOCK.RELEASE").map(({ args }) => args[3]),
+        ["WITHDRAW"],
+      );
     });
   });
 
@@ -1019,18 +1010,18 @@ suite("client/lock: giving up", (test) => {
       const waitMs = Infinity;
       cluster.occupy("inner");
       let done = 0;
-      const tasks = Array.from({ length: 6 }, async () =>
-        client.withLock("outer", { waitMs }, async ({ owner }) =>
-          client.withLock("inner", { waitMs, owner }, async () => {
-            done += 1;
-            return Promise.resolve();
-          }),
-        ),
+      const work = async ({ owner }: Lock): Promise<void> =>
+        client.withLock("inner", { waitMs, owner }, async () => {
+          done += 1;
+          return Promise.resolve();
+        });
+      const holder = await client.acquire("outer");
+      const tasks = Array.from({ length: 5 }, async () =>
+        client.withLock("outer", { waitMs }, work),
       );
-      await until(
-        "two requests wait, and so does the holder",
-        () => cluster.waiters("outer") === 2 && cluster.waiters("inner") === 1,
-      );
+      await until("two requests wait", () => cluster.waiters("outer") === 2);
+      tasks.push(work(holder).finally(async () => holder.release()));
+      await until("the holder waits", () => cluster.waiters("inner") === 1);
       cluster.free("inner");
       await Promise.all(tasks);
 
@@ -1439,7 +1430,7 @@ suite("client/lock: another mode", (test) => {
     });
   });
 
-  test("a downgrade that receives a new grant reports a loss and releases that grant", async () => {
+  test("a downgrade of a lost lock reports the loss, and acquires nothing", async () => {
     await withClient({}, async ({ cluster, client }) => {
       const lock = await client.acquire("a", { ttlMs: 60_000 });
       cluster.free("a");

@@ -10,18 +10,6 @@ import {
   type Outcome,
 } from "./scripted-client.ts";
 
-/** Mocks a cluster older than 0.6.0 with a lock whose token is 7. */
-function oldCluster(reply: Outcome) {
-  const breaks: string[] = [];
-  const { client } = scriptedClient((args) => {
-    if (args[0] === "LOCK.INFO") return ["holders", [["token", "7"]]];
-    if (args.includes("TOKEN")) return replyError("ERR syntax error");
-    breaks.push(args.join(" "));
-    return reply;
-  });
-  return { client, breaks };
-}
-
 /** Returns the result of a break whose first reply is lost, and whose retry finds the holder gone. */
 async function breakWithLostReply(info: Outcome): Promise<unknown> {
   const replies = [LOST_REPLY, 0, info];
@@ -34,16 +22,8 @@ function lastBreak(reason: string, agoMs: number): Outcome {
 }
 
 suite("client/intervene", (test) => {
-  test("the client checks the token itself if the cluster cannot", async () => {
-    const { client, breaks } = oldCluster(1);
-
-    assert.is(await client.break("k", { token: 6n }), 0);
-    assert.is(await client.break("k", { token: 7n }), 1);
-    assert.equal(breaks, ["LOCK.BREAK k"]);
-  });
-
-  test("a break whose token the server cannot check reports an unknown outcome if its reply is lost", async () => {
-    const thrown = await errorOf(oldCluster(LOST_REPLY).client.break("k"));
+  test("a break without a token reports an unknown outcome if its reply is lost", async () => {
+    const thrown = await errorOf(scriptedClient(() => LOST_REPLY).client.break("k"));
 
     assert.instance(thrown, UnavailableError);
     assert.match(String(thrown), "may have taken effect");

@@ -179,8 +179,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "the client discards a slow reply",
     file: "client/attempts.ts",
-    find: "if (attempt.isUnordered) abandon(attempt);",
-    replace: "if (true) abandon(attempt);",
+    find: "void this.#awaitOverdue(result);",
+    replace: "abandon(attempt);",
     known: "mutant-32",
     runs: 400,
     flags: CLIENTS,
@@ -1989,7 +1989,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a node runs a tied command again [S8]",
     file: "server/streams/stream-progress.ts",
-    find: "if (mayBeNamed || offset <= this.#startedThrough)",
+    find: "if (offset <= this.#startedThrough)",
     replace: "if (false)",
     scenario: { file: "agent/moved-commands.long.ts", title: "may have started never runs again" },
   },
@@ -2069,7 +2069,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a node starts a command before its tie [S8]",
     file: "server/streams/stream-progress.ts",
-    find: "return this.#hasHistory && this.#tiedAt !== offset;",
+    find: "return this.#tiedAt !== offset;",
     replace: "return false;",
     known: "mutant-2",
     flags: DELAYS,
@@ -2108,8 +2108,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "an agent knows its cluster only by name [S11]",
     file: "agent/cluster-choice.ts",
-    find: "if (cluster === null || cluster.identity !== this.own?.identity) return false;",
-    replace: "if (cluster === null || cluster.name !== this.own?.name) return false;",
+    find: "cluster.identity === this.own?.identity;",
+    replace: "cluster.name === this.own?.name;",
     flags: ["--agents=single", "--reads=quorum"],
   },
   {
