@@ -105,15 +105,20 @@ suite("kubernetes/certificates", (test) => {
     await secrets.replaceCa();
   });
 
-  test("a certificate from elsewhere stays, and its CA can be replaced", async () => {
+  test("a certificate from elsewhere is never replaced", async () => {
     const secrets = new Secrets();
     const authority = await newAuthority();
     const { certificate } = await newNodeIdentity(authority, "own", ["paxlock"]);
     secrets.putSecret("tls", { "tls.crt": certificate, "ca.crt": authority.certificate });
-    for (const changes of [null, {}]) {
-      assert.is(await secrets.sync(changes), null);
-      assert.ok(secrets.certificate === certificate && secrets.trust(certificate));
-    }
+    assert.is(await secrets.sync(null), null);
+    assert.match((await secrets.sync()) ?? "", "name that Secret in tls.secret");
+    assert.ok(secrets.certificate === certificate && secrets.trust(certificate));
+  });
+
+  test("a CA whose key is missing signs nothing, and can be replaced", async () => {
+    const secrets = new Secrets();
+    await secrets.sync();
+    secrets.putSecret("ca", { "a.crt": secrets.secret("ca", "a.crt") });
     assert.match((await secrets.sync({ revision: "2" })) ?? "", 'no key of the CA "a"');
     await secrets.replaceCa();
   });

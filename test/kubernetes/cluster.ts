@@ -60,7 +60,7 @@ export function startCluster(): Promise<void> {
   return started;
 }
 
-export async function buildImage(context: string, ...tags: readonly string[]): Promise<void> {
+async function buildImage(context: string, ...tags: readonly string[]): Promise<void> {
   const names = tags.map((tag) => `paxlock:${tag}`);
   await sh(`docker build --network none --file docker/Dockerfile --tag ${names.join(" --tag ")} \
     --build-arg BASE=node-base --build-arg APP=checkout "${context}"

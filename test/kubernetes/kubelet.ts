@@ -1,23 +1,12 @@
 /** The release stage `kubernetes`: the chart's whole life on a real kubelet. It needs a build. */
 import { X509Certificate } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
-import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
 import { newAuthority, newNodeIdentity } from "../../src/cli/init/certificates.ts";
 import { printed } from "../sdk/printed.ts";
 import { suite } from "../support/suite.ts";
-import { withTemporaryDirectory } from "../support/temporary-directory.ts";
-import { RELEASE_0_13, releasedBuild } from "../upgrade/released-build.ts";
 import { Application } from "./application.ts";
-import {
-  buildImage,
-  isReady,
-  LIMIT,
-  Namespace,
-  startCluster,
-  until,
-  whyNoKubelet,
-} from "./cluster.ts";
+import { isReady, LIMIT, Namespace, startCluster, until, whyNoKubelet } from "./cluster.ts";
 
 /** Five nodes must fit on two cores. The test cluster updates Secrets within seconds. */
 const SMALL =
@@ -199,20 +188,6 @@ async function restore(locks: Namespace): Promise<void> {
 }
 
 /** Follows the manual of that release. Its pods would need three machines and three cores. */
-async function installManifests(locks: Namespace): Promise<void> {
-  const { commit } = RELEASE_0_13;
-  await buildImage(fileURLToPath(await releasedBuild(commit)), "released");
-  const page = await locks.sh(`git show ${commit}:docs/kubernetes.md`);
-  const blocks = [...page.matchAll(/```sh\n([^`]*)/g)].slice(0, 3).map(([, block]) => block);
-  await withTemporaryDirectory(async (directory) => {
-    await locks.sh(`mkdir ${directory}/docker
-      git show ${commit}:docker/kubernetes.yaml |
-        sed -e '/affinity:/,+5d' -e 's/cpu: "1"/cpu: 20m/' -e 's/image: paxlock/&:released/' >${directory}/docker/kubernetes.yaml
-      cd ${directory}
-      ${blocks.join("").replace("default.svc", `${locks.name}.svc`)}`);
-  });
-}
-
 suite(
   "kubernetes/kubelet",
   (test) => {
@@ -289,29 +264,6 @@ suite(
           "the pods have stopped",
           async () => (await locks.pods("team-paxlock")).length === 0,
         );
-      });
-    });
-
-    test("the chart adopts a cluster from the manifests of 0.13.0, with its locks", async () => {
-      await startCluster();
-      await Namespace.with("adopted", async (locks) => {
-        await step("install the manifests", async () => installManifests(locks));
-        await call(locks, "SET job holder NX PX 3600000");
-        const certificate = await locks.secret("paxlock-tls", "tls.crt");
-
-        const script = commands("kubernetes.md", "kubectl delete statefulset paxlock --cascade");
-        await step("adopt", async () => locks.sh(script.replace("REGISTRY/paxlock", IMAGE)));
-
-        assert.equal(await locks.untilMembers(3), [1, 2, 3]);
-        assert.is(await locks.secret("paxlock-tls", "tls.crt"), certificate);
-        assert.ok(
-          (await locks.pods("paxlock")).every(
-            ({ spec }) => spec?.containers[0]?.image === "paxlock:a",
-          ),
-        );
-        await loseVolume(locks, [1, 4, 3]);
-        assert.match(await call(locks, "GET job"), "holder");
-        await uninstall(locks);
       });
     });
   },

@@ -100,7 +100,7 @@ suite("kubernetes/volume", (_, test) => {
   );
 
   test(
-    "a node from before the chart starts without the API, and then keeps every pod from bootstrapping",
+    "a node whose records are missing starts without the API, and then keeps every pod from bootstrapping",
     Pods.run(async (pods) => {
       const volume = pods.volume(DATA_FILE);
       pods.writesLeft = 1;

@@ -34,11 +34,9 @@ export async function syncCertificates(
   const signer = present(authorities[0], "the schema requires a CA");
   const store = await Secret.read(api, storeName);
   if (tls.get("issued") === undefined && tls.get("tls.crt") !== undefined) {
-    // The certificate is from before the chart. Its CA takes the first name, but cannot sign.
-    await store.update({ [`${signer}.crt`]: trustedIn(tls, settings), [`${signer}.key`]: null });
-    await tls.update({
-      issued: JSON.stringify({ ...wanted, authorities: [signer], changedMs: 0 }),
-    });
+    throw new UsageError(
+      `the Secret ${settings.trust.name} has a certificate that the chart has not issued, and replacing it would cut off running pods; name that Secret in tls.secret`,
+    );
   }
   const issued = JSON.parse(tls.get("issued") ?? "null") as Issued | null;
   const lost = issued?.authorities.find((name) => store.get(`${name}.crt`) === undefined);

@@ -64,7 +64,7 @@ export async function applyUsers(api: Api, request: Request, settings: Settings)
       continue;
     }
     const text = agentConfiguration({ name, addresses, hasCa: true, agentPort: APP_AGENT_PORT });
-    const identity = (await identityOf(request))?.identity ?? "";
+    const { identity } = await identityOf(request);
     // A sidecar starts once its Secret has this key.
     await secret.update({ [AGENT_CONF]: identity === "" ? text : withIdentity(text, identity) });
   }
@@ -138,7 +138,7 @@ async function checkCluster(api: Api, request: Request, { secret }: User): Promi
   const named = identityIn((await Secret.read(api, secret)).get(AGENT_CONF) ?? "");
   if (named === undefined) return;
   const cluster = await identityOf(request);
-  if (cluster !== undefined && [cluster.identity, ...cluster.predecessors].includes(named)) return;
+  if ([cluster.identity, ...cluster.predecessors].includes(named)) return;
   throw new CommandFailed(
     `the Secret ${secret.name} belongs to another cluster (${named}), whose locks and tokens this one does not have; restore a backup of it, or stop the application and remove the key ${AGENT_CONF} from that Secret`,
   );

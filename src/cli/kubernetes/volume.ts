@@ -40,7 +40,7 @@ export async function prepareVolume(
   const records = new FoundingRecords(api, clusterId);
   if (hasData(directory)) {
     try {
-      // A cluster from before the chart has no records. The pod's own comes last, because it marks the work as done.
+      // Without records, a lost volume would bootstrap again. The pod's own comes last, because it marks the work as done.
       if ((await records.read(own)) !== null) return;
       for (const { address } of peers)
         if (address !== peerAddress) await records.claim(podAt(address), "");
