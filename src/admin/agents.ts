@@ -1,17 +1,6 @@
 /** The reply to PAXOS.STATUS AGENTS, and the summary of agents in PAXOS.STATUS. All their text is printable ASCII. */
 import type { ValueOf } from "./record.ts";
-import {
-  integer,
-  list,
-  marker,
-  millis,
-  nullable,
-  optional,
-  record,
-  required,
-  text,
-  word,
-} from "./record.ts";
+import { integer, list, marker, millis, optional, record, required, text, word } from "./record.ts";
 
 export type ListedAgent = ValueOf<typeof AGENT>;
 export type AgentSummary = ValueOf<typeof AGENT_SUMMARY>;
@@ -25,7 +14,6 @@ const AGENT = record({
   id: required(text),
   /** The IP address from which the agent has connected. */
   address: text,
-  /** Empty, like `version`, for an agent before 0.13.0. */
   host: text,
   /** The agent's own user, or else the one as which its application has last logged in. */
   user: text,
@@ -33,8 +21,7 @@ const AGENT = record({
   version: text,
   node: integer,
   connections: integer,
-  /** Null for an agent before 0.13.0. */
-  usableNodes: nullable(list(integer)),
+  usableNodes: list(integer),
   spareAddresses: integer,
   problem: text,
   problemAgeMs: millis,

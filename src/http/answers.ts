@@ -73,14 +73,15 @@ function ofCommand(answers: Answers): Answers {
 }
 
 const notice = orNull(
-  object(
-    "Intervention",
-    { reason: text, by: text, agoMs: number },
-    { byClientName: text, byUser: text },
-  ),
+  object("Intervention", {
+    reason: text,
+    by: text,
+    agoMs: number,
+    byClientName: text,
+    byUser: text,
+  }),
 );
 
-/** These fields are optional, because they are missing until every node runs 0.4.0 or later. */
 const client = { clientName: text, user: text };
 
 const settings = object("LockOptions", {
@@ -91,21 +92,18 @@ const settings = object("LockOptions", {
   maxwaiters: number,
 });
 
-const holder = object(
-  "Holder",
-  {
-    owner: text,
-    token: text,
-    holds: number,
-    permits: number,
-    remainingMs: { ...number, description: "-1 if the lease never expires" },
-    sinceMs: number,
-    session: text,
-    address: text,
-    data: text,
-  },
-  client,
-);
+const holder = object("Holder", {
+  owner: text,
+  token: text,
+  holds: number,
+  permits: number,
+  remainingMs: { ...number, description: "-1 if the lease never expires" },
+  sinceMs: number,
+  session: text,
+  address: text,
+  data: text,
+  ...client,
+});
 
 const waiter = object(
   "Waiter",
@@ -121,8 +119,9 @@ const waiter = object(
     address: text,
     data: text,
     ticket: orNull(text),
+    ...client,
   },
-  { ...client, polling: { ...text, enum: [...PLACE_PHASES] } },
+  { polling: { ...text, enum: [...PLACE_PHASES] } },
 );
 
 const lock = {
@@ -272,13 +271,13 @@ const certificate = object("Certificate", {
 const agent = object("Agent", {
   id: text,
   address: { ...text, description: "The IP address from which the agent has connected" },
-  host: { ...text, description: "Empty, like `version`, for an agent before 0.13.0" },
+  host: text,
   user: text,
   login: { ...text, enum: LOGIN_STATES },
   version: text,
   node: { ...number, description: "The node for new connections, or 0" },
   connections: number,
-  usableNodes: orNull({ ...list(number), description: "The ready nodes to which it has links" }),
+  usableNodes: { ...list(number), description: "The ready nodes to which it has links" },
   spareAddresses: { ...number, description: "Addresses that it knows but does not need now" },
   problem: { ...text, description: "Its latest problem, which may have ended" },
   problemAgeMs: number,

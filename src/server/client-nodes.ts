@@ -217,7 +217,6 @@ export class ClientNodes {
   #describe(status: NodeStatus, own: string): ClientNode {
     const { node, clients, degraded } = status;
     const host = clients.host === "" ? this.#hostOf(status) : clients.host;
-    // Older releases report only their degradation.
     const isUnready = this.#isUnready(node) || degraded?.isReady === false;
     return {
       node,

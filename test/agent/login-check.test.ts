@@ -12,21 +12,18 @@ const named = (name: string, identity: string): ClientReply => [
   ...["predecessors", [], "user", ""],
 ];
 
-const OLDER_RELEASE: ClientReply = { kind: "error", text: "NOAUTH Authentication required." };
+const OTHER_SERVER: ClientReply = { kind: "error", text: "NOAUTH Authentication required." };
 
 suite("agent: the login check", (test) => {
-  for (const [title, identity, reply, expected] of [
-    ["a node with the agent's identity", A, named("one", A), true],
-    ["another cluster with the same name", A, named("one", B), false],
-    ["a node without an identity, if the agent knows one", A, named("one", ""), false],
-    ["an older release, if the agent knows an identity", A, OLDER_RELEASE, false],
-    ["an older release, if the agent knows no identity", "", OLDER_RELEASE, true],
-    ["the agent's cluster during an upgrade", "", named("one", A), true],
-    ["a cluster with another name", "", named("two", B), false],
+  for (const [title, reply, expected] of [
+    ["a node with the agent's identity", named("one", A), true],
+    ["another cluster with the same name", named("one", B), false],
+    ["a node without an identity", named("one", ""), false],
+    ["a server that names no cluster", OTHER_SERVER, false],
   ] as const) {
     test(`the password is ${expected ? "sent to" : "withheld from"} ${title}`, async () => {
       const client = { call: async () => Promise.resolve(reply) };
-      const isSent = await requireCluster(client, { name: "one", identity }).then(
+      const isSent = await requireCluster(client, { name: "one", identity: A }).then(
         () => true,
         (thrown: unknown) => !(thrown instanceof NodeUnreachable) && thrown,
       );

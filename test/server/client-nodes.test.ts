@@ -3,7 +3,6 @@
 import * as assert from "uvu/assert";
 import { Prng } from "../../src/base/prng.ts";
 import { OK } from "../../src/base/reply.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import { suite } from "../support/suite.ts";
 import { SentinelScene } from "./sentinel-scene.ts";
 
@@ -38,13 +37,10 @@ suite("server/client-nodes", (test) => {
     }
   });
 
-  test("handovers do not change the master, even while the feature level is held", () => {
-    const held = FEATURES.stableMaster - 1;
-    for (const heldLevels of [{}, { 1: held, 2: held, 3: held }]) {
-      const scene = new SentinelScene(1, { heldLevels });
-      for (const id of [3, 2, 1]) scene.handOver(id);
-      scene.expectMasters(ALL);
-    }
+  test("handovers do not change the master", () => {
+    const scene = new SentinelScene(1);
+    for (const id of [3, 2, 1]) scene.handOver(id);
+    scene.expectMasters(ALL);
   });
 
   test("the master stays when another node fails as the leader, restarts and leads again", () => {
@@ -104,14 +100,6 @@ suite("server/client-nodes", (test) => {
       assert.ok(OTHERS.includes(scene.masterAt(id)));
       assert.equal([scene.at(id).followed, scene.at(id).switches], [scene.masterAt(id), []]);
     }
-  });
-
-  test("the master follows the leader while a node of an older release is connected", () => {
-    const scene = new SentinelScene(1, { featureLevels: { 3: FEATURES.stableMaster - 1 } });
-    scene.expectMasters([1, 2], 1);
-    scene.world.node(3).kill();
-    scene.handOver(2);
-    scene.expectMasters([1, 2], 1);
   });
 
   for (const leader of [2, 3]) {

@@ -9,7 +9,6 @@ import type { MapReply, Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";
 import type { Session } from "../../src/commands/session.ts";
 import { planCommand } from "../../src/commands/table.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import { ClientRoutes } from "../../src/server/client-routes.ts";
 import type { GroupRoute } from "../../src/server/slot-table.ts";
 import { slotTable } from "../../src/server/slot-table.ts";
@@ -81,14 +80,6 @@ suite("server/client-routes", (test) => {
       }
     });
   }
-
-  test("while a node of an older release is ready, the ready nodes share all slots equally", () => {
-    const featureLevels = { 3: FEATURES.stableSlotTable - 1 };
-    assert.equal(tableWith(ClusterWorld.ready({ groups: 1, featureLevels }), [1, 3]), [
-      { first: 0, last: 8191, node: 1 },
-      { first: 8192, last: 16_383, node: 3 },
-    ]);
-  });
 
   test("without placement, a new cluster advertises equal slot ranges in order of node id", () => {
     for (let count = 1; count <= 16; count += 1) {

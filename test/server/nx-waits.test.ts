@@ -1,6 +1,5 @@
-/** `--nx-wait` during a rolling upgrade, when older nodes would treat the queued request as LOCK.ACQUIRE. */
+/** SET NX with a long `--nx-wait`. */
 import * as assert from "uvu/assert";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import { NO_GROUP } from "../../src/router/routes.ts";
 import type { Connection } from "../../src/server/connection.ts";
 import { NxWaits } from "../../src/server/locks/nx-waits.ts";
@@ -16,20 +15,20 @@ const SET_NX = {
   ...({ expireMode: "after", expireMs: 60_000, answer: "status" } as const),
 };
 
-/** Sends SET NX three times to a cluster of the given feature level. */
-function contend(
-  level: number,
-  isInTransit = false,
-): { world: ClusterWorld; answers: Answer[]; warnings: string[] } {
-  const world = ClusterWorld.ready({ groups: 1, featureLevel: level });
+/** Sends SET NX three times. */
+function contend(isInTransit = false): {
+  world: ClusterWorld;
+  answers: Answer[];
+  warnings: string[];
+} {
+  const world = ClusterWorld.ready({ groups: 1 });
   const { core } = world.follower(0);
   if (isInTransit) core.routes.groupOf = () => NO_GROUP;
   const warnings: string[] = [];
   const waits = new NxWaits({
     locks: core.locks,
     settings: { values: { nxWaitMs: 5_000, nxWaitKeys: "" } },
-    // Another group can still be at a lower feature level just after an upgrade.
-    port: fakeServer({ featureLevel: () => FEATURES.nxWait - 1 }),
+    port: fakeServer(),
     lockLog: null,
     warn: (text: string) => warnings.push(text),
   } as unknown as ConstructorParameters<typeof NxWaits>[0]);
@@ -50,18 +49,8 @@ function contend(
 }
 
 suite("server/nx-waits", (test) => {
-  test("at a feature level too low for --nx-wait, SET NX returns nil at once and the node warns once", () => {
-    const { answers, warnings } = contend(FEATURES.nxWait - 1);
-    assert.equal(
-      answers.flatMap(({ replies }) => replies),
-      [null, null],
-    );
-    assert.is(warnings.length, 1);
-    assert.match(warnings[0] ?? "", "nx-wait has no effect until all nodes are upgraded");
-  });
-
-  test("SET NX waits once the key's own group reaches the feature level for --nx-wait", () => {
-    const { world, answers, warnings } = contend(FEATURES.nxWait);
+  test("SET NX waits in the lock's queue", () => {
+    const { world, answers, warnings } = contend();
     assert.equal(
       [waitersOf(world, 0), answers.flatMap(({ replies }) => replies), warnings],
       [2, [], []],
@@ -69,6 +58,6 @@ suite("server/nx-waits", (test) => {
   });
 
   test("SET NX waits even if its node does not currently know which group owns the key", () => {
-    assert.is(waitersOf(contend(FEATURES.nxWait, true).world, 0), 2);
+    assert.is(waitersOf(contend(true).world, 0), 2);
   });
 });

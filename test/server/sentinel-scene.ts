@@ -56,8 +56,6 @@ export class SentinelScene {
     const prefer = (...args: readonly string[]): void =>
       assert.equal(this.world.answered(this.world.leader(0).admin("PAXOS.PREFER", ...args)), OK);
     prefer("NODE", "2");
-    // With an older release in the cluster, the first master is the leader.
-    if (options.featureLevels !== undefined) this.handOver(2);
     for (const { id } of this.world.nodes) this.#serve(id);
     this.world.pass(100);
     prefer("NONE");

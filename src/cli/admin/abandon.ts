@@ -1,5 +1,4 @@
 /** `paxlock abandon`: shows the cluster's plan for a lost group, has it carried out, and follows its progress. */
-import { classify } from "../../admin/errors.ts";
 import { GROUPS_MAX } from "../../base/limits.ts";
 import { FREEZE_MS_MAX } from "../../commands/paxos/paxos-abandon.ts";
 import { showDuration } from "../../config/quantities.ts";
@@ -75,10 +74,6 @@ function wordOf(option: string): string {
 
 /** Rewrites an error of PAXOS.ABANDON in terms of this command's options. */
 function errorText(text: string): string {
-  const { kind } = classify({ text });
-  if (kind === "syntax" || kind === "unknown-command") {
-    return "the cluster cannot show a plan, because it runs a release before 0.6.0; use the PAXOS.ABANDON command of that release";
-  }
   const reason = text
     .replace(/^ERR /, "")
     .replace(", in milliseconds", "")

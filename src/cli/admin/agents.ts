@@ -49,9 +49,7 @@ async function ask(client: NodeClient): Promise<Fleet> {
     status.nodes.map(({ node }) => node),
   );
   if (fleet.unlistedNodes.includes(status.node))
-    throw new CommandFailed(
-      `node ${status.node} runs version ${status.version} and did not list its agents; this needs version 0.13.0`,
-    );
+    throw new CommandFailed(`node ${status.node} did not list its agents`);
   return fleet;
 }
 
@@ -66,10 +64,10 @@ function rowOf(agent: FleetAgent): string[] {
     agent.host || "-",
     agent.address,
     agent.user || "-",
-    agent.version || "before 0.13.0",
+    agent.version || "-",
     String(agent.node || "-"),
     String(agent.connections),
-    usableNodes === null ? "unknown" : usableNodes.join(",") || "none",
+    usableNodes.join(",") || "none",
     agent.faults.map((fault) => FAULT_LABELS[fault]).join(", ") ||
       (agent.login === "none" ? "no login yet" : "ok"),
     problem === "" ? "" : age + problem,

@@ -44,7 +44,7 @@ export interface Layout {
   readonly abandoned?: readonly AbandonProgress[];
 }
 
-/** Returns null if the node runs an older release, denies the command or does not reply. */
+/** Returns null if the node denies the command or does not reply. */
 export async function askLayout(client: NodeClient): Promise<Layout | null> {
   try {
     const groups = await client.call("PAXOS.GROUPS");

@@ -242,14 +242,7 @@ class MemberChange {
   /** Returns why a rejected command must wait, or null if it has nothing left to do. Throws if waiting cannot help. */
   #obstacleOf(words: readonly string[], text: string): string | null {
     const { kind, retry } = classify({ text });
-    if (words[0] === "PAXOS.REMOVENODE") {
-      if (kind === "not-a-member") return null;
-      if (words.length > 2 && (kind === "wrong-arity" || kind === "unknown-command")) {
-        throw new CommandFailed(
-          "a dry run and the removal of several nodes need version 0.6.0 on all nodes; nothing was changed",
-        );
-      }
-    }
+    if (words[0] === "PAXOS.REMOVENODE" && kind === "not-a-member") return null;
     const reason = text.replace(/^ERR /, "");
     const isEarly = kind === "no-spare-node" && performance.now() - this.#addedMs < SETTLE_MS;
     if (retry === "never" && !isEarly) throw new CommandFailed(reason);

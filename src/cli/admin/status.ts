@@ -12,7 +12,6 @@ import { viewCluster } from "../../commands/paxos/cluster-view.ts";
 import { vanishedWarnings } from "../../commands/paxos/fleet.ts";
 import { historyProblems, historyWarnings } from "../../commands/paxos/history-health.ts";
 import type { GroupStatus, NodeStatus } from "../../admin/status.ts";
-import { stopObstacle } from "../../commands/paxos/stop-check.ts";
 import { isErrorReply } from "../../resp/reply-parser.ts";
 import { withNode } from "../connection/cluster-client.ts";
 import {
@@ -90,7 +89,7 @@ async function quick({ address, timeoutMs }: Asked): Promise<void> {
     }
     return false;
   };
-  // The status gives a more precise reason, and is the only way to ask a node of release 0.1.0.
+  // The status gives a more precise reason.
   const diagnose = async (node: NodeClient): Promise<string | null> =>
     cannotServe(await ownStatus(node));
   try {
@@ -172,16 +171,7 @@ async function askToStop(client: NodeClient): Promise<string | null> {
     for (const text of await strandedByStop(client)) warn(`warning: ${text}`);
     return null;
   }
-  const { kind } = classify(reply);
-  // Releases before 0.6.0 try to parse BEFORE-STOP as a node id.
-  if (kind === "not-a-node-id") {
-    const obstacle = stopObstacle(await settledView(() => askView(client)));
-    if (obstacle === null) {
-      warn("warning: a node before version 0.6.0 cannot keep other nodes from stopping with it");
-    }
-    return obstacle;
-  }
-  if (kind === "try-again") return reply.text.slice("TRYAGAIN ".length);
+  if (classify(reply).kind === "try-again") return reply.text.slice("TRYAGAIN ".length);
   throw rejection(client.endpoint, reply.text);
 }
 

@@ -23,39 +23,33 @@ export function configuredIdentity({ own }: SplitOptions, { client }: Configurat
 }
 
 /**
- * Returns the problem, or null. `used` is the reply to PAXOS.IDENTITY through the agent, or null from an older node.
+ * Returns the problem, or null. `used` is the reply to PAXOS.IDENTITY through the agent.
  * `identity` is the configured one or empty, and `listed` has the configured addresses.
  */
 export async function clusterProblem(
-  used: IdentityReply | null,
+  used: IdentityReply,
   identity: string,
   listed: Target | null,
 ): Promise<string | null> {
-  if (identity !== "" && identity === used?.identity) return null;
+  if (identity !== "" && identity === used.identity) return null;
   const problem = (other: string): string =>
-    `its files name another cluster, ${other}, but it uses ${used === null ? "an older one" : describeCluster(used)}; restart the agent, unless another agent has its address`;
-  if (identity !== "" && used?.predecessors.includes(identity) !== true) return problem(identity);
+    `its files name another cluster, ${other}, but it uses ${describeCluster(used)}; restart the agent, unless another agent has its address`;
+  if (identity !== "" && !used.predecessors.includes(identity)) return problem(identity);
   // After a split, both sides descend from the configured cluster.
   const replies = listed === null ? [] : await askNodes(listed);
   const [other] = replies;
-  const isListed = replies.some((reply) => reply.identity === used?.identity);
+  const isListed = replies.some((reply) => reply.identity === used.identity);
   return other === undefined || isListed ? null : problem(describeCluster(other));
 }
 
-/**
- * Rejects with {@link NodeUnreachable} unless the connection leads to `own` [S11]. A node of an older release names
- * no cluster before the login, so it passes if `own` has no identity either.
- */
+/** Rejects with {@link NodeUnreachable} unless the connection leads to `own` [S11]. */
 export async function requireCluster(
   client: Pick<NodeClient, "call">,
   own: ClusterName | null,
 ): Promise<void> {
   const reached = IDENTITY.decode(await client.call("PAXOS.IDENTITY"));
-  const isOwn =
-    own !== null && own.identity !== ""
-      ? reached?.identity === own.identity
-      : reached === undefined || reached.name === own?.name;
-  if (!isOwn) throw new NodeUnreachable("the node belongs to another cluster");
+  if (reached === undefined || reached.identity !== own?.identity)
+    throw new NodeUnreachable("the node belongs to another cluster");
 }
 
 /** Returns the replies of the nodes that have an identity. No password is sent, because they may be of any cluster. */

@@ -123,9 +123,8 @@ async function checkHealth(agent: Agent): Promise<string | null> {
   const timer = setTimeout(resolve, CHECK_MS.timeout, "the node did not reply in time");
   const close = (): void => resolve("the connection to the node was closed");
   const write = (bytes: Uint8Array): boolean => {
-    // Before 0.11.0, a tenant may not send this command.
     if (reply.read(bytes) !== null)
-      resolve(/^(\+OK|-NOPERM)/.test(reply.text) ? null : reply.text.slice(1).trim());
+      resolve(reply.text.startsWith("+OK") ? null : reply.text.slice(1).trim());
     return true;
   };
   const connection = agent.accept(

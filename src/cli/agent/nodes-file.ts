@@ -33,9 +33,9 @@ export class NodesFile {
   read(): KnownNodes | null {
     const path = this.#path;
     if (path === null) return null;
-    // Version 0.13.0 uses one name for all agents in a directory.
-    const hasOlder = path.endsWith(`.${NAME}`) && !existsSync(path);
-    return this.#read(hasOlder ? join(dirname(path), NAME) : path);
+    // The first form of the file has one name for all agents in a directory.
+    const isShared = path.endsWith(`.${NAME}`) && !existsSync(path);
+    return this.#read(isShared ? join(dirname(path), NAME) : path);
   }
 
   #read(path: string): KnownNodes | null {

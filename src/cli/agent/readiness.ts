@@ -67,28 +67,20 @@ export async function awaitAgent(
 async function probe(
   user: string | null,
   send: (command: string) => Promise<ClientReply>,
-  checkCluster: (used: IdentityReply | null) => Promise<string | null>,
+  checkCluster: (used: IdentityReply) => Promise<string | null>,
 ): Promise<string | null> {
   // PAXOS.HEALTH needs no login, but the agent's own login precedes it.
   const health = lineOf(await send("PAXOS.HEALTH"));
   if (health.startsWith("-ERR unknown command"))
     return "another server, such as Redis, has its address";
-  // Before 0.11.0, a tenant may not send this command. The agent relays only to a node that serves clients.
-  if (!/^(\+OK|-NOPERM)/.test(health)) return health.slice(1);
+  if (!health.startsWith("+OK")) return health.slice(1);
   const reply = await send("PAXOS.IDENTITY");
-  const used = IDENTITY.decode(reply) ?? null;
-  // These are the replies of a node before 0.14.0.
-  if (used === null && !/^-(ERR unknown command|NOAUTH|NOPERM)/.test(lineOf(reply)))
-    return lineOf(reply).slice(1);
+  const used = IDENTITY.decode(reply);
+  if (used === undefined) return lineOf(reply).slice(1);
   const problem = await checkCluster(used);
-  if (problem !== null || user === null) return problem;
-  const name = used === null ? lineOf(await send("ACL WHOAMI")) : `+${used.user}`;
-  // An older node cannot identify a user with few permissions.
-  if (name === `+${toBytes(user)}` || name.startsWith("-NOPERM")) return null;
-  if (!/^(\+|-NOAUTH)/.test(name)) return name.slice(1);
-  const found = /^\+./.test(name)
-    ? `the user ${quote(fromBytes(name.slice(1)) ?? name.slice(1))}`
-    : "no login";
+  if (problem !== null || user === null || used.user === toBytes(user)) return problem;
+  const found =
+    used.user === "" ? "no login" : `the user ${quote(fromBytes(used.user) ?? used.user)}`;
   return `another agent or a node has its address, with ${found} instead of ${quote(user)}`;
 }
 

@@ -2,7 +2,7 @@
  * Lets systemd restart an agent that is frozen. Node.js cannot write to systemd's datagram socket, so a shell runs
  * `systemd-notify` for each line that the agent's event loop sends it.
  *
- * The agent arms the watchdog itself. With `WatchdogSec`, systemd would also kill an older agent, or one that starts slowly.
+ * The agent arms the watchdog itself. With `WatchdogSec`, systemd would also kill an agent that starts slowly.
  */
 import { spawn } from "node:child_process";
 import type { Socket } from "node:net";

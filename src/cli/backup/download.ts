@@ -100,13 +100,8 @@ export async function download(
 }
 
 function beginFailure(text: string): CommandFailed {
-  const { kind } = classify({ text });
-  if (kind === "syntax") {
-    return new CommandFailed("--partial needs a node that runs Paxlock 0.6.0 or later");
-  }
-  if (kind === "unknown-command") {
-    return new CommandFailed("the server cannot take backups: it is not Paxlock 0.5.0 or later");
-  }
+  if (classify({ text }).kind === "unknown-command")
+    return new CommandFailed("the server is not a Paxlock node");
   return failureOf({ text });
 }
 

@@ -8,7 +8,7 @@ import {
   RefusedError,
   UnavailableError,
 } from "../../client/errors.ts";
-import { notForTenants, unknownSubcommand } from "../../commands/error-replies.ts";
+import { notForTenants } from "../../commands/error-replies.ts";
 import { fromBytes, quote } from "../../config/values.ts";
 import { Namespaces } from "../locks/namespaces.ts";
 import { complain, EXIT, UsageError } from "../output/complain.ts";
@@ -80,8 +80,6 @@ export function messageOf(error: PaxlockError): string {
       "to use the locks of this cluster, give info, locks or break a --tenant, or pass --user with a tenant's user";
     return error.message.replace(error.advice, advice);
   }
-  if (error.message.includes(unknownSubcommand("tenant", "CALL").text))
-    return "--tenant needs a node that runs version 0.7.0 or later";
   if (error.message.includes(notForTenants("tenant|call").text))
     return "--tenant is for administrators; this user always sees the locks of its own tenant";
   return error.message;

@@ -206,9 +206,7 @@ function clientSteps({ clients }: Deployment, change: "addresses" | "ca.pem"): s
     "",
     `Give all clients the new ${change}, and install these again: ${clients.join(", ")}`,
     ...(change === "addresses"
-      ? [
-          "An agent with follow-nodes finds the nodes of a running cluster without this. Restart an agent older than 0.13.0.",
-        ]
+      ? ["An agent with follow-nodes finds the nodes of a running cluster without this."]
       : []),
   ];
 }

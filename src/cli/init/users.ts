@@ -46,15 +46,10 @@ export async function userField(request: Request, user: string, field: string): 
   return Array.isArray(reply) && reply.includes(field) ? reply[reply.indexOf(field) + 1] : null;
 }
 
-/** Returns undefined for a node before 0.14.0. */
-export async function identityOf(request: Request): Promise<IdentityReply | undefined> {
-  try {
-    return IDENTITY.decode(await request("PAXOS.IDENTITY"));
-  } catch (thrown) {
-    if (thrown instanceof CommandFailed && thrown.message.includes("unknown command"))
-      return undefined;
-    throw thrown;
-  }
+export async function identityOf(request: Request): Promise<IdentityReply> {
+  const cluster = IDENTITY.decode(await request("PAXOS.IDENTITY"));
+  if (cluster === undefined) throw new CommandFailed("cannot parse the reply to PAXOS.IDENTITY");
+  return cluster;
 }
 
 export function readPassword(directory: Directory, name: string): string {

@@ -1,5 +1,4 @@
 /** `paxlock top`: shows the lock statistics by name pattern, live on a terminal and otherwise once. */
-import { classify } from "../../admin/errors.ts";
 import type { LockStats } from "../../admin/lock-stats.ts";
 import { LOCK_STATS, missingNodesWarning } from "../../admin/lock-stats.ts";
 import { NAME_PATTERNS_REPORTED_MAX } from "../../base/limits.ts";
@@ -81,10 +80,9 @@ async function fetchStats(cluster: ClusterClient, query: Query): Promise<LockSta
     ...(tenant === undefined && db === null ? ["ALL"] : []),
   );
   if (reply instanceof Unavailable) throw reply;
-  if (isErrorReply(reply) && classify(reply).kind !== "unknown-command") throw failureOf(reply);
+  if (isErrorReply(reply)) throw failureOf(reply);
   const stats = LOCK_STATS.decode(reply);
-  if (stats === undefined)
-    throw new CommandFailed("the node has no lock statistics; this needs version 0.14.0 or later");
+  if (stats === undefined) throw new CommandFailed("cannot parse the reply to LOCK.STATS");
   const patterns = stats.patterns.map(({ pattern, ...row }) => ({
     pattern: pattern === null ? null : escapedText(pattern),
     ...row,

@@ -72,7 +72,7 @@ function hasFault(
 ): boolean {
   if (fault === "vanished") return hasVanished === true;
   if (fault === "otherCluster") return problem.startsWith(OTHER_CLUSTER_FILES);
-  return fault === "failedLogin" ? login === "failed" : members > 1 && usableNodes?.length === 1;
+  return fault === "failedLogin" ? login === "failed" : members > 1 && usableNodes.length === 1;
 }
 
 /** Summarises the faults of one node's agents. */
@@ -147,32 +147,24 @@ export function strandingWarnings(
   leaving: readonly NodeId[],
 ): string[] {
   const isLeaving = (node: NodeId): boolean => leaving.includes(node);
-  const cutOff = agents.filter(({ node, usableNodes }) =>
-    [node, ...(usableNodes ?? [])].every(isLeaving),
-  );
+  const cutOff = agents.filter(({ node, usableNodes }) => [node, ...usableNodes].every(isLeaving));
   const warning = (those: readonly ListedAgent[], what: string): string[] =>
     those.length === 0 ? [] : [describe(findingOf(those, NAMED_MAX.maintenance), what)];
   return [
     ...warning(
-      cutOff.filter(
-        ({ usableNodes, spareAddresses }) => usableNodes !== null && spareAddresses === 0,
-      ),
+      cutOff.filter(({ spareAddresses }) => spareAddresses === 0),
       "would be left without a usable node",
     ),
     ...warning(
       cutOff.filter(({ spareAddresses }) => spareAddresses > 0),
       "would depend on addresses that are not in use now",
     ),
-    ...warning(
-      cutOff.filter(({ usableNodes }) => usableNodes === null),
-      "before version 0.13.0 could not be checked for another usable node",
-    ),
     ...unlistedNodes.filter(isLeaving).map(unlistedWarning),
   ];
 }
 
 export function unlistedWarning(node: NodeId): string {
-  return `the agents of node ${node} are unknown: it did not reply, or runs a version before 0.13.0`;
+  return `the agents of node ${node} are unknown: it did not reply`;
 }
 
 /** Agents with a valid login are named first, so that others cannot crowd them out. */

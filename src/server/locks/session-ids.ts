@@ -11,7 +11,7 @@ import { HASHES } from "../hashes.ts";
 const RANDOM_DIGITS = 20;
 const HASH_DIGITS = 8;
 
-/** Distinguishes these IDs from the random ones of releases before 0.8.0, whose sessions survive an upgrade. */
+/** Distinguishes these IDs from purely random ones, which a stored state may still have. */
 const MARKER = "5e55";
 
 /** `random` must have at least 20 hexadecimal digits. The `tag` of an agent's stream replaces the first ones. */

@@ -110,7 +110,7 @@ export class Flows {
     }
   }
 
-  /** Encodes the loads of the active flows, as words that older releases ignore: `flow:34=120:3:45`. */
+  /** Encodes the loads of the active flows as words: `flow:34=120:3:45`. */
   report(nowMs: Millis): string[] {
     return this.#activeHere(nowMs).map(
       ({ label, load }) => `flow:${label}=${load.workMs}:${load.queued}:${load.waitedMs}`,

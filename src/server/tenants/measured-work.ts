@@ -87,7 +87,7 @@ export class MeasuredWork {
     }
   }
 
-  /** Encodes the most expensive kinds, as words that older releases ignore: `work:34:scan=12.50`. */
+  /** Encodes the most expensive kinds as words: `work:34:scan=12.50`. */
   report(): string[] {
     return this.#all()
       .filter(({ measurement }) => measurement.averageMs > NEGLIGIBLE_MS)

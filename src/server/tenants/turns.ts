@@ -74,7 +74,7 @@ export class Turns {
     }
   }
 
-  /** Encodes the numbers as words that older releases ignore: `turn:34=2.125`. */
+  /** Encodes the numbers as words: `turn:34=2.125`. */
   report(): string[] {
     return Array.from(this.#own, ([{ label }, { number }]) => `turn:${label}=${number}`);
   }

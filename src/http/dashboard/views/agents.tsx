@@ -22,8 +22,6 @@ const TONES = {
   vanished: "warning",
 } as const;
 
-const versionOf = ({ version }: FleetAgent): string => version || "before 0.13.0";
-
 const COLUMNS: readonly Column<FleetAgent>[] = [
   {
     title: "Host",
@@ -49,13 +47,12 @@ const COLUMNS: readonly Column<FleetAgent>[] = [
         <span class="text">{user}</span>
       ),
   },
-  { title: "Version", cell: (agent) => <span class="text">{versionOf(agent)}</span> },
+  { title: "Version", cell: (agent) => <span class="text">{agent.version}</span> },
   { title: "Node", kind: "number", cell: ({ node }) => node || "–" },
   { title: "Connections", kind: "number", cell: ({ connections }) => count(connections) },
   {
     title: "Usable nodes",
-    cell: ({ usableNodes }) =>
-      usableNodes === null ? "unknown" : usableNodes.join(", ") || "none",
+    cell: ({ usableNodes }) => usableNodes.join(", ") || "none",
   },
   {
     title: "Last problem",
@@ -129,7 +126,7 @@ function matches(agent: FleetAgent, search: string): boolean {
     host,
     address,
     user,
-    versionOf(agent),
+    agent.version,
     problem,
     ...faults.map((fault) => FAULT_LABELS[fault]),
   ];
