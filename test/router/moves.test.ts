@@ -450,11 +450,13 @@ suite("router/moves", (test) => {
     changeMap(world, { kind: "groups", count: 2, spread: null });
 
     const levelAt = (node: TestNode) => node.core.replica.find(1)?.machine.level ?? 0;
-    world.until("the first entry", () => world.up.every((node) => levelAt(node) > 0));
+    world.until("the first entry", () =>
+      world.up.every((node) => levelAt(node) >= LEAST_FEATURE_LEVEL),
+    );
     assert.equal(world.up.map(levelAt), [FEATURE_LEVEL, FEATURE_LEVEL]);
   });
 
-  test("slots do not leave for a group with a lower feature level", () => {
+  test("[M5] slots do not leave for a group with a lower feature level", () => {
     const featureLevels = { 3: LEAST_FEATURE_LEVEL };
     const world = ClusterWorld.ready({ featureLevels });
     const node = world.node(1);

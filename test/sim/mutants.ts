@@ -333,7 +333,7 @@ export const MUTANTS: readonly Mutant[] = [
     scenario: { file: "router/moves.test.ts", title: "gets the feature level of group 0" },
   },
   {
-    title: "slots move to a group with a lower feature level",
+    title: "slots move to a group with a lower feature level [M5]",
     file: "router/departures.ts",
     find: "target.summary.level >= this.#context.group(from).summary.level",
     replace: "from !== to",

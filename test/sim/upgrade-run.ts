@@ -1,10 +1,10 @@
-/** An operator who holds the feature level, installs later releases, rolls them back and confirms them. */
+/** An operator who starts with the previous release, holds its level, installs later ones, rolls them back and confirms them. */
 import type { NodeId } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import { OK } from "../../src/base/reply.ts";
-import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { Violation } from "./checkers/checker.ts";
 import type { FaultyWorld } from "./fault-injector.ts";
+import { OLDER_LEVEL } from "./older-release.ts";
 import type { SimNode } from "./sim-node.ts";
 
 const CHECKER = "level hold";
@@ -87,7 +87,7 @@ export class UpgradeRun {
   }
 
   get #newest(): number {
-    return Math.max(FEATURE_LEVEL, ...this.#nodes.map(({ id }) => this.#releases.get(id) ?? 0));
+    return Math.max(OLDER_LEVEL, ...this.#nodes.map(({ id }) => this.#releases.get(id) ?? 0));
   }
 
   get #outdated(): SimNode[] {

@@ -5,7 +5,6 @@ import { ClusterWorld } from "../../replica/cluster-world.ts";
 import { setNx } from "../../replica/world.ts";
 import { suite } from "../../support/suite.ts";
 import { Sinks } from "./history-sinks.ts";
-import { restart } from "../placement/placed-world.ts";
 
 suite("cluster/history-patterns", (test) => {
   test("every pattern of --history-keys applies", () => {

@@ -29,6 +29,8 @@ interface Sent {
   readonly to: GroupId;
   readonly slots: KeySlots;
   readonly packet: Packet;
+  /** The feature level of the source when the packet left. */
+  readonly level: number;
   state: "on its way" | "taken" | "refused" | "returned";
 }
 
@@ -122,7 +124,8 @@ export class SlotOwners {
       }
       case "enter":
       case "refuse":
-        return reply === null ? null : this.#decide(facts, `${step.from}.${step.number}`, reply);
+        if (reply === null) return null;
+        return this.#decide(facts, `${step.from}.${step.number}`, reply, machine);
       case "forget":
       case "return":
         return reply === 1 ? this.#end(facts, `${facts.id}.${step.number}`, step.step) : null;
@@ -139,14 +142,16 @@ export class SlotOwners {
     if (this.#packets.has(name)) this.#fail(facts, `[M1] sends packet ${name} twice`);
     if (slots.without(facts.owned).size > 0) this.#fail(facts, "[M1] sends slots of others");
     facts.owned = facts.owned.without(slots);
-    this.#packets.set(name, { name, to, slots, packet, state: "on its way" });
+    this.#packets.set(name, { name, to, slots, packet, level: machine.level, state: "on its way" });
     return { way: "out", name, slots, packet };
   }
 
-  #decide(facts: GroupFacts, name: string, verdict: Reply): Transfer | null {
+  #decide(facts: GroupFacts, name: string, verdict: Reply, { level }: Machine): Transfer | null {
     const sent = this.#packets.get(name);
     if (sent?.to !== facts.id) this.#fail(facts, `[M1] decides on packet ${name}, not its own`);
     if (sent.state === "on its way") {
+      if (verdict === TAKEN && level < sent.level)
+        this.#fail(facts, `[M5] takes packet ${name} of level ${sent.level} at level ${level}`);
       if (verdict === TAKEN) return this.#putIn(facts, sent, "taken");
       sent.state = "refused";
     } else if (verdict !== (sent.state === "taken" ? TAKEN : REFUSED)) {
