@@ -2,13 +2,11 @@
 import * as assert from "uvu/assert";
 import { Prng } from "../../src/base/prng.ts";
 import type { Reply } from "../../src/base/reply.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
+import { upgraded } from "../machine/frozen-rig.ts";
 import { field } from "../machine/locks/lock-rig.ts";
 import { suite } from "../support/suite.ts";
 import type { FakeSession } from "./fakes.ts";
 import { Cluster } from "./tenant-fixture.ts";
-
-const BEFORE = { level: FEATURES.pooledQuotas - 1 };
 
 function withOptions(node: Cluster, app: FakeSession): string[] {
   const [, locks] = node.run("LOCK.LIST OPTIONS COUNT 100", app) as [Reply, Reply[]];
@@ -86,16 +84,11 @@ suite("commands/option quotas", (test) => {
   });
 
   test("an upgrade shows a tenant's options, but enforces them only once its quota changes", () => {
-    const old = new Cluster(BEFORE);
-    const app = old.tenant("app", "LOCKS 3");
-    leaveOptions(old, app);
-    assert.match(old.text("LOCK.LIST OPTIONS", app), /^TRYAGAIN/);
-    assert.match(
-      old.text(["EVAL", "return redis.call('lock.list', 'options')", "0"], app),
-      "syntax",
+    const node = upgraded(new Cluster(), { level: 15 }, (old) =>
+      leaveOptions(old, old.tenant("app", "LOCKS 3")),
     );
+    const app = node.login("app-user");
 
-    const node = old.restarted();
     node.run("TENANT SET app LOCKS 3 RATE 1000");
     leaveOptions(node, app, "new");
     assert.is(node.machine.inspect.counts(app.db).keys, 40);

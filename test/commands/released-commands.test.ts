@@ -2,13 +2,12 @@
 import * as assert from "uvu/assert";
 import { SCRIPT_ARITIES } from "../../src/commands/known-to-scripts.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
+import { LEAST_FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
+import { REPLAY_FLOOR } from "../../src/machine/frozen-machine.ts";
 import { suite } from "../support/suite.ts";
-import { LAST_RELEASE } from "../upgrade/released-build.ts";
 import { textOf } from "./fakes.ts";
 import { currentCommands, isPinned, pin, pinnedCommands, SPECS } from "./released-commands.ts";
 
-/** The frozen machine runs the scripts of lower levels. */
-const FIRST_LEVEL = 17;
 const LENGTH_MAX = 8;
 const UNKNOWN = "ERR Unknown Redis command called from script";
 const WRONG_ARITY = "ERR Wrong number of args calling Redis command from script";
@@ -31,7 +30,7 @@ suite("commands/released-commands", (test) => {
     }
   });
 
-  for (let level = FIRST_LEVEL; level <= LAST_RELEASE.featureLevel; level += 1) {
+  for (let level = REPLAY_FLOOR; level <= LEAST_FEATURE_LEVEL; level += 1) {
     test(`scripts of level ${level} know the commands of its release, and no newer ones`, () => {
       if (process.env["REWRITE"] === "1" && !process.env["CI"]) pin(level);
       assert.ok(isPinned(level), "pin the newly released level with REWRITE=1");

@@ -133,6 +133,7 @@ export function newMachine(options: Partial<MachineOptions> = {}): Machine {
 /** Drives a state machine, with one method per kind of input. */
 export class Rig {
   readonly machine: Machine;
+  readonly machineOptions: Partial<MachineOptions>;
   nowMs = 1_000;
   wallMs = 1_700_000_000_000;
   /** The feature level of the rig's entries. */
@@ -140,6 +141,7 @@ export class Rig {
 
   constructor(options: Partial<MachineOptions> & { readonly level?: number } = {}) {
     this.machine = newMachine(options);
+    this.machineOptions = options;
     this.level = options.level ?? FEATURE_LEVEL;
   }
 

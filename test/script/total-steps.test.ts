@@ -1,21 +1,17 @@
 /** The work of a script's commands, and of a transaction's scripts, counts against one limit. */
 // runner: slow
 import * as assert from "uvu/assert";
-import { OPERATION_STEPS_MAX } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
-import {
-  namingStepLimit,
-  PATTERN_TOO_SLOW,
-  tooManySteps,
-} from "../../src/machine/error-replies.ts";
+import { PATTERN_TOO_SLOW } from "../../src/machine/error-replies.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { localEntry } from "../machine/machine-fixture.ts";
 import { suite } from "../support/suite.ts";
 import { newEngine, ScriptNode, shaOf } from "./script-fixture.ts";
 
-const TOO_MANY_STEPS = namingStepLimit(tooManySteps(OPERATION_STEPS_MAX), OPERATION_STEPS_MAX);
+/** The limit may be reached in a command or in the interpreter, whose errors differ. */
+const STEP_LIMIT = / steps.*PAXOS.STEPLIMIT/;
 
 function script(body: string): Operation {
   return { kind: "eval", db: 0, sha: shaOf(body), body, keys: [], args: [], readOnly: false };
@@ -57,7 +53,10 @@ suite(
       test(`a script with ${count} calls of ${call} is rolled back, even with pcall`, async () => {
         const body = `${WRITE} for i = 1, ${count} do redis.pcall(${call}) end`;
 
-        assert.equal(await run(script(body)), [TOO_MANY_STEPS, 0]);
+        const [reply, written] = await run(script(body));
+
+        assert.match(JSON.stringify(reply), STEP_LIMIT);
+        assert.is(written, 0);
       });
     }
 

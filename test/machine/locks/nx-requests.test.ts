@@ -1,11 +1,10 @@
 /** The queued form of SET NX, and how it differs from LOCK.ACQUIRE [L16]. */
 import * as assert from "uvu/assert";
-import { FEATURES } from "../../../src/machine/feature-level.ts";
 import type { LockAcquireOperation } from "../../../src/machine/locks/lock-operation.ts";
 import { nxSessionId } from "../../../src/machine/locks/polling/nx-request.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
-import { isQueued } from "../../../src/machine/results.ts";
 import { suite } from "../../support/suite.ts";
+import { upgraded } from "../frozen-rig.ts";
 import {
   asking,
   askingAll,
@@ -17,8 +16,10 @@ import {
   withOptions,
 } from "./lock-rig.ts";
 
-/** The feature levels at which a queued request is granted directly. `places.test.ts` covers the later ones. */
-const BEFORE_PLACES = { level: FEATURES.nxPlaces - 1 };
+/** Queues requests at a feature level that grants them directly. `places.test.ts` covers those of today. */
+function withoutPlaces(...operations: readonly Operation[]): LockRig {
+  return upgraded(new LockRig(), { level: 9 }, (old) => void old.apply(...operations));
+}
 
 /** Builds a queued SET NX request. `name` identifies it in `LockRig.answers`. */
 function nx(key: string, value: string, name = value): LockAcquireOperation {
@@ -49,9 +50,7 @@ function withdrawal({ session, node, boot, request }: LockAcquireOperation): Ope
 
 suite("machine/locks/nx-requests", (test) => {
   test("queued SET NX requests with the holder's value are granted one at a time", () => {
-    const rig = new LockRig(BEFORE_PLACES);
-    rig.apply(set("k", "1"));
-    for (const name of ["a", "b"]) assert.ok(isQueued(rig.apply(nx("k", "1", name))));
+    const rig = withoutPlaces(set("k", "1"), nx("k", "1", "a"), nx("k", "1", "b"));
     assert.equal([rig.who("k"), rig.answers()], ["1 < 1 1", []]);
     rig.apply(del("k"));
     assert.equal(rig.answers(), ["nx-a: granted"]);
@@ -60,9 +59,11 @@ suite("machine/locks/nx-requests", (test) => {
   });
 
   test("a queued NX request for several keys waits for a key that has its own value", () => {
-    const rig = new LockRig(BEFORE_PLACES);
-    rig.apply(set("a", "1"), set("b", "other"));
-    rig.apply(askingAll(["a", "b"], "1", { ...WAIT, session: nxSessionId("all") }));
+    const rig = withoutPlaces(
+      set("a", "1"),
+      set("b", "other"),
+      askingAll(["a", "b"], "1", { ...WAIT, session: nxSessionId("all") }),
+    );
     rig.apply(del("b"));
     assert.equal(rig.answers(), []);
     rig.apply(del("a"));
@@ -70,7 +71,7 @@ suite("machine/locks/nx-requests", (test) => {
   });
 
   test("LOCK.ACQUIRE with the same owner neither replaces nor joins a queued SET NX", () => {
-    const rig = new LockRig(BEFORE_PLACES);
+    const rig = new LockRig();
     rig.apply(set("k", "holder"), nx("k", "me"));
     rig.acquire("k", "between", WAIT);
     rig.acquire("k", "me", WAIT);
@@ -78,9 +79,7 @@ suite("machine/locks/nx-requests", (test) => {
   });
 
   test("a queued SET NX waits for readers, including one with its value, but not for a semaphore", () => {
-    const rig = new LockRig(BEFORE_PLACES);
-    rig.acquire("rw", "me", SHARED);
-    assert.ok(isQueued(rig.apply(nx("rw", "me"))));
+    const rig = withoutPlaces(asking("rw", "me", SHARED), nx("rw", "me"));
     assert.equal(rig.answers(), []);
     rig.release("rw", "me");
     assert.equal(rig.answers(), ["nx-me: granted"]);
@@ -89,9 +88,9 @@ suite("machine/locks/nx-requests", (test) => {
   });
 
   test("withdrawing a queued SET NX removes the waiter, or reports its grant without releasing it", () => {
-    const rig = new LockRig(BEFORE_PLACES);
     const [first, second] = [nx("k", "first"), nx("k", "second")];
-    rig.apply(set("k", "holder"), first, second, del("k"));
+    const rig = withoutPlaces(set("k", "holder"), first, second);
+    rig.apply(del("k"));
     assert.is(rig.apply(withdrawal(second)), 1);
     // Withdrawing the request still returns its grant after the lock was renewed.
     rig.apply(set("k", "first"));
@@ -102,14 +101,17 @@ suite("machine/locks/nx-requests", (test) => {
   });
 
   test("the lease starts with the grant, and MAXTTL does not shorten it", () => {
-    const rig = new LockRig(BEFORE_PLACES);
-    rig.apply(set("k", "holder"), withOptions("k", { maxTtlMs: 10 }), nx("k", "me"));
+    const rig = withoutPlaces(
+      set("k", "holder"),
+      withOptions("k", { maxTtlMs: 10 }),
+      nx("k", "me"),
+    );
     rig.after(500).apply(del("k"));
     assert.is(rig.read({ kind: "ttl", db: 0, key: "k", unit: "ms", absolute: false }), 1_000);
   });
 
   test("queued SET NX requests add no edges to the wait-for graph", () => {
-    const rig = new LockRig(BEFORE_PLACES);
+    const rig = new LockRig();
     rig.apply(set("a", "1"), set("b", "worker"), nx("b", "1"));
     rig.acquire("a", "worker", WAIT);
     rig.acquire("b", "late", WAIT);
