@@ -146,7 +146,6 @@ export const VERIFY_STEP = record({ cursor: integer, index: integer });
 
 /** The reply to PAXOS.IDENTITY. */
 export const IDENTITY = record({
-  /** Empty until every initial member has started once. */
   identity: required(text),
   name: text,
   /** The identities of the clusters from which restores and splits have led to this one. */

@@ -12,7 +12,7 @@ import type { Acquaintance, Identity, Refusal } from "./handshake.ts";
 import { refusalOf, splitRoleOf } from "./handshake.ts";
 import type { Link } from "./link.ts";
 import { refuseNewcomer } from "./probe.ts";
-import { provesReplacement, refuseReplaced } from "./replacement.ts";
+import { isInitialMember, provesReplacement, refuseReplaced } from "./replacement.ts";
 import type { TransportTiming } from "./timing.ts";
 import type { PeerAnswer, Sender } from "./verdict.ts";
 import { isCredible, verdictOf } from "./verdict.ts";
@@ -164,7 +164,12 @@ export class Admission {
         directories.get(peer)?.id ?? this.#host.acquaintances.get(peer)?.incarnation ?? null;
       if (!provesReplacement(answer.reason, self, { node: peer, directory })) return false;
     }
-    const isInRoster = directories.get(node)?.id === incarnation;
+    // An initial member that has never taken part may know that the others have lost their data [D2].
+    const isAwaited =
+      !directories.has(peer) &&
+      isInitialMember(self, peer) &&
+      (this.#host.peer(peer)?.address ?? null) !== null;
+    const isInRoster = directories.get(node)?.id === incarnation && !isAwaited;
     return isCredible(answer, sender, { isEmpty, isInRoster });
   }
 

@@ -46,6 +46,6 @@ export function provesReplacement(
   return (EVIDENCE.exec(reason)?.[1] ?? peer.directory) === peer.directory;
 }
 
-function isInitialMember({ initialMembers }: Identity, node: NodeId): boolean {
+export function isInitialMember({ initialMembers }: Identity, node: NodeId): boolean {
   return initialMembers.split(",").some((member) => member.startsWith(`${node}=`));
 }

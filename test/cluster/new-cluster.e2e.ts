@@ -34,6 +34,9 @@ suite(
             assert.is(await acquire(cluster, node, `{${key}}${node}`), "granted");
         }
         assert.is(await levelOf(cluster, 1), LEAST_FEATURE_LEVEL);
+        // Agents use no cluster without an identity.
+        const client = await cluster.node(1).client();
+        await until("an identity", async () => Array.isArray(await client.call("PAXOS.IDENTITY")));
 
         await cluster.start([3]);
         await cluster.untilWell();

@@ -47,26 +47,17 @@ suite("cluster/roster", (test) => {
     });
   });
 
-  test("agents wait for the identity of a new cluster, unless a member has never started", () => {
-    const complete = new ClusterWorld({ hasDirectories: true, groups: 1 });
-    complete.pass(5);
-    const view = new IdentityView(complete.node(1).core);
-    assert.ok(view.isPending);
-    awaitRoster(complete, "1 2 3", [1]);
-    assert.not(view.isPending);
-
-    const partial = new IdentityView(worldWithoutNode3().node(1).core);
-    assert.equal([partial.isPending, partial.current.identity], [false, ""]);
-  });
-
-  test("no data directory is recorded until the leader has met every initial member", () => {
+  test("a new cluster has its identity before the last initial member has started", () => {
     const world = worldWithoutNode3();
-    assert.is(rosterAt(world.leader(0)), "");
+    const view = new IdentityView(world.leader(0).core);
+    const { identity } = view.current;
+    assert.equal([rosterAt(world.leader(0)), view.isPending], ["1 2", false]);
     world.heal();
     awaitRoster(world, "1 2 3", [1, 2, 3]);
+    assert.is(view.current.identity, identity);
   });
 
-  test("an initial member that never started can be replaced, which starts the roster", () => {
+  test("an initial member that never started can be replaced", () => {
     const world = worldWithoutNode3();
     world.join(4);
     world.cut(3);

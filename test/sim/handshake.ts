@@ -17,7 +17,7 @@ export interface HandshakeOptions {
   readonly clusterId: string;
   readonly session: string;
   readonly disk: SimDisk;
-  readonly isFounder: boolean;
+  readonly founders: readonly NodeId[];
   /** The highest feature level that the node's release supports, and the highest in use in its groups. */
   readonly featureLevel: number;
   readonly levelInUse: () => number;
@@ -79,7 +79,7 @@ export class SimHandshake {
   }
 
   get identity(): Identity {
-    const { id: node, clusterId, featureLevel, isFounder } = this.options;
+    const { id: node, clusterId, featureLevel, founders } = this.options;
     const { incarnation, boot, logEnd = 0 } = this.#start;
     return {
       node,
@@ -94,7 +94,7 @@ export class SimHandshake {
       address: "",
       site: "",
       featureLevel,
-      initialMembers: isFounder ? "1=founder" : "",
+      initialMembers: founders.includes(node) ? founders.map((id) => `${id}=founder`).join() : "",
       isEmpty: this.isEmpty,
     };
   }

@@ -340,6 +340,16 @@ export const MUTANTS: readonly Mutant[] = [
     scenario: { file: "router/moves.test.ts", title: "with a lower feature level" },
   },
   {
+    title: "emptied nodes that have bootstrapped again doubt the survivor [D2]",
+    file: "transport/admission.ts",
+    find: " && !isAwaited;",
+    replace: ";",
+    scenario: {
+      file: "transport/verdict.test.ts",
+      title: "an initial member that the roster lacks",
+    },
+  },
+  {
     title: "group 0 raises its level while an older node votes in another group",
     file: "replica/proposer.ts",
     find: "Math.min(level, this.#levelOfAllGroups())",

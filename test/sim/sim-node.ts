@@ -232,7 +232,7 @@ export class SimNode {
     const release: HandshakeOptions = {
       clusterId: cluster.id ?? "sim",
       session: `${this.id}/${this.life}`,
-      isFounder: cluster.founders.includes(this.id),
+      founders: cluster.founders,
       isEmpty: () => bootstrap.isEmpty,
       isServing: () =>
         this.#core?.membership === "member" && !this.#core.group(0).summary.leaderless,

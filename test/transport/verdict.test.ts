@@ -172,6 +172,30 @@ suite("transport/verdict", (test) => {
     }
   });
 
+  test("[D2] a node whose directory is on record believes an initial member that the roster lacks", async () => {
+    for (const [recorded, isBelieved] of [
+      [[1], true],
+      [[1, 2], false],
+    ] as const) {
+      const directories = new Map(
+        recorded.map((id) => [id, { id: `folder ${id}`, isRemoved: false }]),
+      );
+      const survivor = { id: 2, acquaintances: knowing(1, { incarnation: "other" }) };
+      const options = [{ id: 1 }, survivor].map((one) => ({
+        ...one,
+        announces: true,
+        identity: FOUNDER,
+      }));
+      await withNodes(options, async (nodes) => {
+        const [one, two] = nodes as [TestNode, TestNode];
+        one.transport.setRoster({ directories, replaces: [] });
+        for (const node of [two, one]) node.start([one.address, two.address]);
+        await until("node 1 is refused", () => one.logged(/refuses this node/).length > 0);
+        assert.is(one.answers.includes("2 incarnation"), isBelieved);
+      });
+    }
+  });
+
   test("a report that the cluster was replaced is trusted from an address in the member list, even if --peers differs", () => {
     const replaced = { kind: "refused", code: "replaced", reason: "" } as const;
     const sender = { kind: "address", isOnlyAddress: false, hasMetPeer: true } as const;
