@@ -1,6 +1,5 @@
 /**
- * Encodes forwarded requests and their replies. A message with one request or reply has the encoding that all releases
- * read. A batch has at least two, and needs the feature `forwardBatches`.
+ * Encodes forwarded requests and their replies. A batch has at least two, and a single one has a shorter encoding.
  *
  * ```
  * forward         = group  boot:varint  sequence:varint  attempt:varint  behind:varint

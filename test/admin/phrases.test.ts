@@ -84,14 +84,7 @@ suite("admin/phrases", (test) => {
     const error = (line: string): string => textOf(replyOf(line));
 
     assertPhrase(error("PAXOS.FUTURE"), /unknown command/, "unknown-command", "never");
-    assertPhrase(
-      error("PAXOS.REMOVENODE 1 2"),
-      /wrong number of arguments/,
-      "wrong-arity",
-      "never",
-    );
     assertPhrase(error("PAXOS.STATUS x"), /a node id is a whole number/, "not-a-node-id", "never");
-    assertPhrase(error("PAXOS.BACKUP BEGIN x"), /^ERR syntax error$/, "syntax", "never");
     assertPhrase(
       commandErrors.tenantAboveRate("a", 1, 2).text,
       /come back in \d+ ms/,

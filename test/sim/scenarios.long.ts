@@ -124,7 +124,7 @@ suite(
       }
     });
 
-    // At feature level 1, a snapshot began the cancellation of a wait, and a late grant then ended the wait at once.
+    // A snapshot began the cancellation of a wait, and a late grant then ended the wait at once.
     test("a waiter is not told that nothing was acquired before its cancellation is done", () => {
       const tally = passed("early-4046", { short: true, early: true, reads: "quorum" });
       assert.ok(tally.of("snapshots installed") > 0);

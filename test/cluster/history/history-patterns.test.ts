@@ -1,4 +1,4 @@
-/** A list in `--history-keys`, at and below the feature level that introduced lists. */
+/** A list in `--history-keys`. */
 import * as assert from "uvu/assert";
 import { present } from "../../../src/base/assert.ts";
 import { ClusterWorld } from "../../replica/cluster-world.ts";
