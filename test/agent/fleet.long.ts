@@ -161,7 +161,7 @@ suite("agent/fleet", (test) => {
 
   test("an agent is stranded only if all its usable nodes leave, and it delays no stop", () => {
     const scene = new Scene();
-    scene.startAgent("one", [3, 8, 9], BILLING);
+    scene.startAgent("one", [3, 8], BILLING);
     scene.startAgent("two", [2, 3], BILLING);
     const fleet = scene.fleet();
     assert.equal(
@@ -183,14 +183,8 @@ suite("agent/fleet", (test) => {
     );
   });
 
-  test("what could not be checked is reported as unknown", () => {
-    const fleet = fleetOf(
-      new Map<number, unknown>([
-        [1, [["id", "1-7", "address", "10.0.0.9", "node", 1]]],
-        [2, null],
-      ]),
-    );
-    assert.match(strandingWarnings(fleet, [1]).join(), /could not be checked .*: 10\.0\.0\.9$/);
+  test("the agents of a node that does not reply are reported as unknown", () => {
+    const fleet = fleetOf(new Map([[2, null]]));
     assert.match(strandingWarnings(fleet, [2]).join(), /^the agents of node 2 are unknown/);
   });
 

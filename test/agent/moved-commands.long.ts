@@ -253,6 +253,7 @@ suite("commands on a moved stream", (test) => {
     const node = new TestNode();
     const [first, second] = [new TestLink(node), new TestLink(node)];
     first.send(OPEN, first.data("HELLO 3", "CLIENT TRACKING ON OPTOUT"));
+    first.confirm();
     const script = first.data(`EVAL "${CALL}" 1 k get k`);
     const open = first.resumed(script.bytes.length);
     first.send(script);

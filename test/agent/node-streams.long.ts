@@ -84,6 +84,7 @@ suite("streams on a simulated node", (test) => {
     const first = node.run("AUTH ann secret", "WATCH k", "SELECT 1", "CLIENT SETNAME cache");
     const [second, third] = [new TestLink(node), new TestLink(node)];
     second.send(first.resumed(), second.data("FLUSHDB", "GET k", "SELECT 0"));
+    second.confirm();
     third.send(second.resumed(), third.data("MULTI", "GET k", "EXEC"));
 
     assert.match(second.text, /^(-ERR this connection's SELECT was refused.*\r\n){2}\+OK\r\n$/);
@@ -255,16 +256,17 @@ suite("streams on a simulated node", (test) => {
     for (let count = 0; count < 30; count += 1) node.run(publish);
     const second = new TestLink(node);
     second.send(first.resumed());
-    for (let credited = 0; credited < second.text.length;) {
-      const bytes = second.text.length - credited;
-      credited += bytes;
-      second.send({ kind: "credit", handle: 1, bytes });
-    }
 
+    let text = "";
     let copies = 0;
-    for (const { bytes, isResumable } of second.outputs) {
-      copies += Buffer.from(bytes).toString("latin1").split("message\r\n").length - 1;
-      assert.ok(copies === 60 || !isResumable, `resumable after ${copies} copies`);
+    // The loop also visits the frames that each credit releases.
+    for (const frame of second.frames) {
+      if (frame.kind !== "out" && frame.kind !== "part") continue;
+      second.send({ kind: "credit", handle: 1, bytes: frame.bytes.length });
+      text += Buffer.from(frame.bytes).toString("latin1");
+      if (frame.kind === "part") continue;
+      copies = text.split("message\r\n").length - 1;
+      assert.ok(copies === 60 || !frame.isResumable, `resumable after ${copies} copies`);
     }
     assert.equal([copies, second.outputs.length > 1], [60, true]);
   });

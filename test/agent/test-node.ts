@@ -106,6 +106,7 @@ export class TestNode {
   run(...commands: readonly string[]): TestLink {
     const link = new TestLink(this);
     link.send({ ...OPEN, id: String(this.events.nowUs).padEnd(16, ".") }, link.data(...commands));
+    while (link.confirm());
     return link;
   }
 }
@@ -113,6 +114,7 @@ export class TestNode {
 export class TestLink {
   readonly frames: NodeFrame[] = [];
   readonly socket: SimSocket;
+  #confirmedFrames = 0;
   readonly #node: TestNode;
   readonly #frontEnd: FrontEnd;
 
@@ -166,11 +168,18 @@ export class TestLink {
     return { kind: "data", handle: 1, stamp, answered: 0, bytes };
   }
 
-  /** Lets the commands behind a barrier or a tie start, as an agent would. */
-  confirm(): void {
+  /** Lets the commands behind a barrier or a tie start, as an agent would. Returns false if there is none. */
+  confirm(): boolean {
     const restamp = { kind: "restamp", handle: 1, stamp: this.data().stamp } as const;
-    if (this.outputs.at(-1)?.endsWait === true) this.send(restamp);
-    this.send(...this.frames.filter((frame) => frame.kind === "tie"));
+    const fresh = this.frames.slice(this.#confirmedFrames);
+    this.#confirmedFrames = this.frames.length;
+    const endsWait = fresh.findLast((frame) => frame.kind === "out")?.endsWait === true;
+    const replies = [
+      ...(endsWait ? [restamp] : []),
+      ...fresh.filter((frame) => frame.kind === "tie"),
+    ];
+    if (replies.length > 0) this.send(...replies);
+    return replies.length > 0;
   }
 
   send(...frames: readonly AgentFrame[]): void {

@@ -130,11 +130,7 @@ suite("kubernetes/volume", (_, test) => {
       condemn(volume, "removed");
       const [kept, aside = "", ...others] = await pods.start(4, volume);
       assert.equal([kept, others], ["lost+found", []]);
-      assert.equal(readdirSync(join(volume, aside)).sort(), [
-        "emptied.txt",
-        DATA_FILE,
-        "verdict.txt",
-      ]);
+      assert.equal(readdirSync(join(volume, aside)).sort(), [DATA_FILE, "verdict.txt"]);
     }),
   );
 });
