@@ -20,7 +20,7 @@ const CHUNK_MARKS = 256;
 /** A slot move examines at most this many marks of a database, which takes about a millisecond. */
 const EXAMINED_MARKS_MAX = 65_536;
 
-interface ChunkFields {
+export interface ChunkFields {
   readonly row: number;
   readonly database: number;
   /** The position of the first mark. */
