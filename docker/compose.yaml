@@ -37,7 +37,8 @@ x-environment: &environment
   PAXLOCK_ANNOUNCE_HOST: 127.0.0.1
   PAXLOCK_HISTORY: ${PAXLOCK_HISTORY:-}
   PAXLOCK_REQUIREPASS_FILE: ${PAXLOCK_PASSWORD_FILE:-}
-  # Ports are published on the loopback interface only. If others can reach them, set a password and remove this.
+  # Ports are published on the loopback interface only. If others can reach them or the containers' addresses,
+  # set a password and peer TLS, and remove this.
   PAXLOCK_PROTECTED_MODE: "no"
   # Without a password, HTTP requests must use localhost, an IP address or one of these names (DNS rebinding).
   PAXLOCK_HTTP_ALLOWED_HOSTS: node1,node2,node3

@@ -79,7 +79,7 @@ export function paxlockServer(member: Member, all: readonly Member[], root?: URL
   const { id, directory, clientPort } = member;
   const args = ["serve", "--node-id", `${id}`, "--dir", directory, "--port", `${clientPort}`];
   return paxlockCommand(
-    [...args, "--bootstrap", "yes", ...peerOptions(member, all)],
+    [...args, "--bootstrap", "yes", "--protected-mode", "no", ...peerOptions(member, all)],
     {},
     undefined,
     root,

@@ -10,6 +10,7 @@ import { checkDirectory } from "../node/bootstrap.ts";
 import { loadTls } from "../node/client-ports.ts";
 import { loadPeerIdentity } from "../node/cluster.ts";
 import { expectedIdentity, storageError } from "../node/data-folder.ts";
+import { checkPeerPort } from "../node/peer-port.ts";
 import { StartError } from "../node/start-error.ts";
 import { checkExpected } from "../storage/folder.ts";
 import { DATA_FILE, type FolderMeta } from "../storage/format.ts";
@@ -29,7 +30,7 @@ export async function check(argv: readonly string[]): Promise<void> {
   if (ignoredLines.length > 0) warning(`these directives are ignored: ${ignoredLines.join(", ")}`);
   warnings.forEach(warning);
   try {
-    loadTls(configuration, { warn: warning });
+    await checkPeerPort(configuration, loadTls(configuration, { warn: warning }));
     checkPeerCertificate(configuration);
     checkDirectory(configuration);
     checkIdentity(configuration);

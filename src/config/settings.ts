@@ -66,6 +66,9 @@ export class Settings {
       seen.add(parameter.name);
       next = Object.freeze({ ...next, ...change });
     }
+    if (seen.has("requirepass") && this.configuration.peers.length > 0) {
+      return "ERR CONFIG SET failed (possibly related to argument 'requirepass') - it would change only this node; use ACL SETUSER default resetpass >PASSWORD, which changes the whole cluster";
+    }
     if (next.maxClients > this.#clientsMax) {
       return `ERR CONFIG SET failed (possibly related to argument 'maxclients') - the open-file limit is too low for that many clients, try with ${this.#clientsMax}`;
     }

@@ -28,6 +28,7 @@ import { openDataFolder, storageError } from "./data-folder.ts";
 import type { Logger } from "./log.ts";
 import { logLock } from "./log.ts";
 import { memoryLimits } from "./memory.ts";
+import { checkPeerPort } from "./peer-port.ts";
 import { serveClients } from "./serve-clients.ts";
 import type { StartedCore } from "./start-core.ts";
 import { startCore } from "./start-core.ts";
@@ -78,6 +79,7 @@ export async function startNode(
   const sinks = await openHistorySinks(configuration, stdout);
   // Bind the ports first, so that a port conflict leaves the data directory untouched.
   const tls = loadTls(configuration, log);
+  await checkPeerPort(configuration, tls);
   const { address, port, ports, http } = await listenToAll(server, configuration, {
     settings,
     tls,

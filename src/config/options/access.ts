@@ -38,8 +38,10 @@ export const ACCESS_OPTIONS = [
     section: "Access",
     ...YES_OR_NO,
     default: true,
-    meaning: "Rejects clients from other machines while no password is set.",
-    danger: "Without protected mode or a password, anyone can acquire and release locks.",
+    meaning:
+      "Rejects clients from other machines while no password is set. Requires peer TLS, unless the peer port is on a loopback address.",
+    danger:
+      "Without protected mode or a password, anyone can acquire and release locks. Without protected mode or peer TLS, so can anyone who reaches the peer port.",
   },
   {
     name: "http-allowed-hosts",

@@ -19,7 +19,7 @@ export const CLUSTER_OPTIONS = [
       "Peer addresses of all initial members, including this node: 1=host:port,2=host:port,3=host:port. Host names are resolved on every connection attempt. Change members later with paxlock member.",
     zero: "empty: a single node",
     danger:
-      "At their first start, all initial members need the same list. Without peer-tls-cert, anyone who can reach the peer ports can change every lock.",
+      "At their first start, all initial members need the same list. Addresses other than loopback need peer-tls-cert, or protected-mode no.",
   },
   {
     name: "join",
