@@ -64,7 +64,10 @@ export function generatedDeployment({ alwaysChoose = false } = {}): Servers {
             file,
             readFileSync(file, "utf8").replace("follow-nodes yes", "follow-nodes no"),
           );
-        const options = { nodes: (chooses ? all : [member]).map(urlOf), args: ["--config", file] };
+        // The benchmark's clients have no login, so the agent logs in for them, as a sidecar does.
+        const login = ["--user", "shop", "--requirepass-file", join(dirname(file), "password")];
+        const args = ["--config", file, ...login];
+        const options = { nodes: (chooses ? all : [member]).map(urlOf), args };
         agents.push(
           new AgentProcess(options, await freePort(), (launch) => onHostOf(member, launch)),
         );

@@ -29,6 +29,8 @@ const AGENT = record({
   hasVanished: marker,
   /** The position of the agent's own password among those of its user, from 0. Absent if it is unknown. */
   passwordIndex: optional(integer),
+  /** The valid logins that the application has made itself. Absent if there are none, or if they are unknown. */
+  clientLogins: optional(list(record({ user: text, passwordIndex: integer }))),
 });
 
 export const AGENTS = list(AGENT);

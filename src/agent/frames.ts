@@ -27,7 +27,14 @@ export const LINK_ACCEPTED = "+OK\r\n";
  */
 export const LEAST_REVISION = 4;
 
-export const LATEST_REVISION = 4;
+export const LATEST_REVISION = 5;
+
+/** The first revision that has {@link ReportFrame.clientLogins}. */
+export const CLIENT_LOGINS_REVISION = 5;
+
+/** The application's logins in one report, and the size of each. A node accepts a report without a login. */
+export const CLIENT_LOGINS_MAX = 16;
+export const CLIENT_LOGIN_BYTES_MAX = 1024;
 
 /** The first release that has {@link LEAST_REVISION}. */
 export const LEAST_RELEASE = "0.14.0";
@@ -153,6 +160,8 @@ export interface ReportFrame {
   readonly login: Login | null;
   /** Present if the agent sends `report-moved` before it closes the link or stops. */
   readonly saysGoodbye?: true;
+  /** The logins that the application has made itself. Absent if there are none. */
+  readonly clientLogins?: readonly Login[];
 }
 
 /** Cancels the waits of streams that have ended. A link has one such request at a time. */
@@ -387,7 +396,9 @@ export function writeFrame(writer: ByteWriter, frame: AgentFrame | NodeFrame): v
     case "report":
       writeSelfReport(writer, frame.report);
       writeLogin(writer, frame.login);
-      if (frame.saysGoodbye === true) writer.u8(1);
+      if (frame.saysGoodbye === true || frame.clientLogins !== undefined)
+        writer.u8(Number(frame.saysGoodbye === true));
+      for (const login of frame.clientLogins ?? []) writeLogin(writer, login);
       break;
     case "watch":
       writer.u8(Number(frame.isWatched));
@@ -541,7 +552,19 @@ function readReport(reader: ByteReader): ReportFrame {
     report: readSelfReport(reader),
     login: readLogin(reader),
   };
-  return reader.remaining > 0 && readFlag(reader) ? { ...frame, saysGoodbye: true } : frame;
+  const saysGoodbye = reader.remaining > 0 && readFlag(reader);
+  const clientLogins: Login[] = [];
+  while (reader.remaining > 0 && !reader.failed() && clientLogins.length < CLIENT_LOGINS_MAX) {
+    const login = readLogin(reader);
+    if (login === null || login.user.length + login.password.length > CLIENT_LOGIN_BYTES_MAX)
+      reader.fail();
+    else clientLogins.push(login);
+  }
+  return {
+    ...frame,
+    ...(saysGoodbye && { saysGoodbye }),
+    ...(clientLogins.length > 0 && { clientLogins }),
+  };
 }
 
 function readCancel(reader: ByteReader): CancelFrame | null {

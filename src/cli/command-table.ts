@@ -142,7 +142,7 @@ export const COMMANDS: readonly Command[] = [
       does: "creates an application's tenant and user, and the files of its agent.",
       usage: "paxlock app create NAME [--agent-port port] [--dir directory]",
       paragraphs: [
-        `The tenant and the user are both called NAME. A new tenant gets the limits ${APP_LIMITS}, which TENANT SET changes. The directory app-NAME has the password, the agent's configuration and systemd units, and an install script. The agent uses the addresses and the CA that this command uses.`,
+        `The tenant and the user are both called NAME. A new tenant gets the limits ${APP_LIMITS}, which TENANT SET changes. The user may not run FLUSHDB or FLUSHALL. The directory app-NAME has the password, the application's URL with that login, the agent's configuration and systemd units, and an install script. The agent uses the addresses and the CA that this command uses.`,
         "If the directory exists, it stays unchanged and a missing user gets its password, so you can repeat the command. Only a directory without a socket unit gets new units and a new install script. An existing user is never changed.",
         WHERE,
         "Exit codes: 0 success; 1 the user exists with another password, a file cannot be written, or the server returned an error; 2 invalid option; 69 no node replied or had a majority; 130 interrupted.",
@@ -159,7 +159,7 @@ export const COMMANDS: readonly Command[] = [
       does: "changes a password that paxlock init or paxlock app has generated.",
       usage: "paxlock password USER [--drop-old [--force]] [--dir directory]",
       paragraphs: [
-        "USER is default for the administrator, prometheus, or an application's name. The command adds a new password to the user, and writes it to the generated directories. Install those again, and then repeat the command with --drop-old. Until then, both passwords work. --drop-old fails while a connected agent still has an old password.",
+        "USER is default for the administrator, prometheus, or an application's name. The command adds a new password to the user, and writes it to the generated directories. Install those again, or give the application its new URL, and then repeat the command with --drop-old. Until then, both passwords work. --drop-old fails while a connected agent or its application still uses an old password.",
         WHERE,
         "Exit codes: 0 success; 1 the user or its directory does not exist, their passwords differ, an agent has an old password, or the server returned an error; 2 invalid option; 69 no node replied or had a majority; 130 interrupted.",
       ],

@@ -86,6 +86,37 @@ suite("agent/fleet", (test) => {
     assert.equal(obstacles, ["1 agent would lose the login: billing on web-2", undefined]);
   });
 
+  test("an application's own old password is noticed, also while it is idle after a switch or has disconnected", () => {
+    const scene = new Scene();
+    const agent = scene.startAgent("web-1");
+    const logIn = (password: string): AppConnection => {
+      const connection = agent.connect();
+      assert.equal(scene.call(connection, `AUTH billing ${password}`), ["OK"]);
+      scene.pass(100);
+      return connection;
+    };
+    const isBlocked = (): boolean => {
+      const { obstacle, warnings } = passwordUse(scene.fleet(), "billing", 1);
+      assert.equal(warnings, []);
+      return obstacle?.startsWith("1 agent would lose the login: billing on web-1") === true;
+    };
+    scene.call(scene.admin, "ACL SETUSER billing >new");
+    const [first, old] = [logIn("new"), logIn("old"), logIn("new")];
+    assert.is(isBlocked(), true);
+    for (const node of NODES) {
+      scene.inject("reset-links", node, 0);
+      assert.is(isBlocked(), true);
+    }
+    old.close();
+    assert.is(isBlocked(), false);
+
+    first.close();
+    logIn("old").close();
+    assert.is(isBlocked(), true);
+    logIn("new").close();
+    assert.is(isBlocked(), false);
+  });
+
   test("one node lists an agent, also after a move, until the agent stops", () => {
     const scene = new Scene();
     const agent = scene.startAgent("web-1", NODES, BILLING);

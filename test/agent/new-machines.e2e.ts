@@ -104,7 +104,7 @@ async function moveUnderLoad(
 ): Promise<void> {
   const unused = FIRST.map(() => agentPort);
   const programs = await nodeDefaults(machines.cwd, { main: unused, sentinel: unused });
-  const LOCK_URL = `redis://127.0.0.1:${agentPort}`;
+  const LOCK_URL = machines.read("url");
   await withPrograms(withVariables(programs, { LOCK_URL }), async (drivers) => {
     // Starting programs can starve the nodes, so the checks begin once all of them work.
     await Promise.all(drivers.map(async (driver) => (await acquire(driver)).job.end()));
@@ -134,7 +134,7 @@ async function followCluster(machines: Machines): Promise<void> {
     },
   });
   const later = [
-    new Redis({ host: "127.0.0.1", port: agentPort, lazyConnect: true }),
+    new Redis(machines.read("url"), { lazyConnect: true }),
     connected.duplicate({ lazyConnect: true }),
   ];
   let closings = 0;

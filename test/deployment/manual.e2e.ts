@@ -24,14 +24,15 @@ function firstSteps(): string {
 }
 
 /** Returns the printed commands that install a kind of directory again. */
-function installAgain(start: "--renew" | "paxlock password"): string {
+function installAgain(start: "--renew" | "paxlock app create"): string {
   return block(start).replaceAll(/^paxlock .*\n/gm, "");
 }
 
 /** Takes a lock on the application's machine, through its agent, and returns the token. */
 async function lock(site: Site): Promise<bigint> {
+  const url = "$(cat app-billing/url)";
   return BigInt(
-    await site.run("ssh 10.0.1.1 paxlock exec job --port 6300 -- printenv PAXLOCK_TOKEN"),
+    await site.run(`ssh 10.0.1.1 paxlock exec job --address ${url} -- printenv PAXLOCK_TOKEN`),
   );
 }
 
@@ -79,6 +80,13 @@ async function shareWithOthers(site: Site): Promise<void> {
   );
 }
 
+async function rotateApplication(site: Site): Promise<void> {
+  const [add = "", drop = ""] = block("paxlock password").split("\n");
+  await site.run(add);
+  await lock(site);
+  await site.run(drop);
+}
+
 async function changePasswords(site: Site): Promise<void> {
   await site.run("cp app-billing/password old-billing; cp admin/password old-default");
   await site.run("paxlock password billing");
@@ -87,7 +95,7 @@ async function changePasswords(site: Site): Promise<void> {
     "paxlock password billing --drop-old",
     /1 agent would lose the login: billing on /,
   );
-  await site.run(block("paxlock password"));
+  await rotateApplication(site);
   await site.run(`paxlock password default\n${installAgain("--renew")}`);
   await site.run("paxlock call PING --requirepass-file old-default");
   await site.run("paxlock password default --drop-old");
@@ -103,7 +111,7 @@ async function changePasswords(site: Site): Promise<void> {
 async function replaceAuthority(site: Site): Promise<void> {
   await site.run("cp admin/ca.pem old-ca.pem");
   for (const step of printed("deployment.md", /(?<=^\| `)paxlock init --ca \w+/gm)) {
-    await site.run(`${step}\n${installAgain("--renew")}${installAgain("paxlock password")}`);
+    await site.run(`${step}\n${installAgain("--renew")}${installAgain("paxlock app create")}`);
   }
   await fails(site, "paxlock call PING --tls-ca-cert-file old-ca.pem", /certificate/);
 }
@@ -122,7 +130,8 @@ async function replaceMachine(site: Site): Promise<void> {
 async function restore(site: Site): Promise<void> {
   const [file = ""] = await site.fireBackupTimer(FIRST);
   // The backup has neither of these passwords.
-  await site.run(`paxlock password default\n${block("paxlock password")}`);
+  await site.run("paxlock password default");
+  await rotateApplication(site);
   await site.run(block("systemctl stop"));
   await site.run(block("--restore").replace("FILE", file).replace("60s", "1s"));
   await site.run("paxlock password default --drop-old");
@@ -158,10 +167,9 @@ suite(
           (await site.attempt(status)).stdout.includes("All is well."),
         );
         const agent = site.service(APPLICATION, "paxlock-agent-billing.service");
-        assert.match(
-          await site.run("ssh 10.0.1.1 paxlock call ACL WHOAMI --port 6300"),
-          /^billing$/m,
-        );
+        const call = "ssh 10.0.1.1 paxlock call --address $(cat app-billing/url)";
+        assert.match(await site.run(`${call} ACL WHOAMI`), /^billing$/m);
+        await fails(site, "ssh 10.0.1.1 paxlock call GET job --port 6300", "NOAUTH");
         assert.match(await site.run("paxlock tenants"), /billing .* of 100000 /);
 
         await monitor(site);

@@ -112,6 +112,8 @@ ${READY}`);
 
 async function addSecondApplication(host: SystemdHost): Promise<void> {
   assert.match(await host.run(`paxlock app create shop ${ADMIN}`), '"port 6300"');
+  // This agent gets a Unix socket, and logs in for its application.
+  await host.run("printf 'user shop\\nrequirepass-file password\\n' >>app-shop/agent.conf");
   await fails(
     host,
     "paxlock agent --config app-shop/agent.conf --ready --wait 3s",

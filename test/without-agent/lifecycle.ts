@@ -158,7 +158,7 @@ async function startAgent({ cwd, site }: DeployedCluster): Promise<string> {
   const args = ["agent", "--config", join(cwd, "app-billing/agent.conf")];
   site.processes.push(new ManagedProcess(paxlockCommand(args)));
   assert.is((await runPaxlock([...args, "--ready", "--wait", "20s"])).stderr, "");
-  return `redis://127.0.0.1:${site.agentPort}`;
+  return readFileSync(join(cwd, "app-billing/url"), "utf8").trim();
 }
 
 /** Runs the recipes of `build`, and with `isBalanced` also the one behind HAProxy. With `hasAgent`, the drivers use the application's agent instead of the printed connections. */

@@ -14,15 +14,25 @@ import {
   APP_NAME,
   appDirectory,
   appFiles,
+  appRules,
+  appUrl,
   newPassword,
   passwordRule,
   PROMETHEUS,
+  URL_FILE,
   withFollowing,
   withIdentity,
 } from "./client-files.ts";
 import { ADMIN, CLUSTER_FILE } from "./cluster.ts";
 import { Directory } from "./directory.ts";
-import { acceptsPassword, identityOf, readPassword, withRequests, type Request } from "./users.ts";
+import {
+  acceptsPassword,
+  identityOf,
+  readPassword,
+  userField,
+  withRequests,
+  type Request,
+} from "./users.ts";
 
 export async function app(argv: readonly string[]): Promise<void> {
   const options = splitOptions(argv, APP_COMMAND);
@@ -64,25 +74,18 @@ export async function app(argv: readonly string[]): Promise<void> {
     // An existing tenant keeps its limits.
     const limits = (await request("TENANT", "GET", name)) === null ? APP_LIMITS.split(" ") : [];
     await request("TENANT", "SET", name, ...limits);
-    await request(
-      "ACL",
-      "SETUSER",
-      name,
-      "on",
-      passwordRule(password),
-      "~*",
-      "&*",
-      "+@all",
-      `tenant=${name}`,
-    );
+    await request("ACL", "SETUSER", name, "on", passwordRule(password), ...appRules(name));
   };
   let cluster: IdentityReply | undefined;
   let statefulSet: string | undefined;
+  let isOpen = false;
   await withRequests(addressOf(options), async (request) => {
     await createUser(request);
     // A new cluster has its identity only after its first write.
     cluster = await identityOf(request);
     statefulSet = await statefulSetOf(request);
+    const flags = await userField(request, "default", "flags");
+    isOpen = Array.isArray(flags) && flags.includes("on") && flags.includes("nopass");
   });
 
   const path = directory.path(files);
@@ -112,7 +115,7 @@ export async function app(argv: readonly string[]): Promise<void> {
       : [`The cluster has the application ${name}. ${path} already existed, and is unchanged.`];
   if (isNew)
     lines.push(
-      `The application then connects to redis://localhost:${port}.`,
+      `The application then connects to ${appUrl(name, "PASSWORD", port)}. The complete URL is in ${directory.path(`${files}/${URL_FILE}`)}.`,
       ...portAdvice(directory, files),
     );
   process.stdout.write(`${lines.join("\n")}\n`);
@@ -125,6 +128,10 @@ export async function app(argv: readonly string[]): Promise<void> {
       `warning: the agent knows only one node, so it ${tls === undefined ? "cannot fail over" : "needs that node at its first start"}; list any others in ${directory.path(`${files}/${AGENT_CONF}`)}`,
     );
   }
+  if (isNew && isOpen)
+    warn(
+      "warning: the user default has no password, so a client without a login is an administrator",
+    );
   warnIfMisplaced(directory, files, configuration.configFile);
 }
 
@@ -183,7 +190,7 @@ function portAdvice(directory: Directory, files: string): string[] {
   let free = SUGGESTED_AGENT_PORT;
   while (users.has(free)) free += 1;
   return [
-    `${rival} has the same port. To give this application its own, first set "port ${free}" in ${directory.path(`${files}/${AGENT_CONF}`)}.`,
+    `${rival} has the same port. To give this application its own, first set "port ${free}" in ${directory.path(`${files}/${AGENT_CONF}`)}, and the same port in ${directory.path(`${files}/${URL_FILE}`)}.`,
   ];
 }
 

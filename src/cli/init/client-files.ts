@@ -13,6 +13,18 @@ export const PROMETHEUS = "prometheus";
 /** The ACL rules of that user. */
 export const PROMETHEUS_RULES = ["+info"];
 
+/** The ACL rules of an application's user. Clearing a cache must not release its locks. */
+export function appRules(name: string): string[] {
+  return ["~*", "&*", "+@all", "-flushdb", "-flushall", `tenant=${name}`];
+}
+
+/** The file with the URL at which an application reaches its agent. */
+export const URL_FILE = "url";
+
+export function appUrl(name: string, password: string, port: number): string {
+  return `redis://${name}:${password}@localhost:${port}`;
+}
+
 export const APP_NAME = "[A-Za-z0-9][A-Za-z0-9_-]{0,63}";
 
 export function appDirectory(name: string): string {
@@ -108,26 +120,39 @@ ${line}
 `;
 }
 
+/** Only a sidecar logs in for its application, because only a pod's loopback interface is private. */
 export function agentConfiguration(
-  application: Omit<Application, "password" | "ca"> & { readonly hasCa: boolean },
+  application: Omit<Application, "password" | "ca"> & {
+    readonly hasCa: boolean;
+    readonly isSidecar: boolean;
+  },
 ): string {
-  const { name, addresses, hasCa, agentPort } = application;
+  const { name, addresses, hasCa, agentPort, isSidecar } = application;
+  const login = isSidecar
+    ? `# The agent logs in to the cluster for the application.
+user ${name}
+requirepass-file password`
+    : `# The application logs in itself, with the URL in the file "${URL_FILE}". If you set user and
+# requirepass-file here, every process that can reach the port or socket gets that login.`;
   return withFollowing(`# The agent of the application ${name}. "paxlock help agent" explains the options.
 paths-relative-to config-file
 
-# The application connects to this port on localhost, without TLS or a password.
+# The application connects to this port on localhost, without TLS.
 port ${agentPort}
 
-# The agent logs in to the cluster for the application.
 address ${addresses.join(",")}
-${hasCa ? "tls-ca-cert-file ca.pem\n" : ""}user ${name}
-requirepass-file password
+${hasCa ? "tls-ca-cert-file ca.pem\n" : ""}
+${login}
 `);
 }
 
 export function appFiles({ name, password, addresses, ca, agentPort }: Application): Files {
   const secrets = { ...passwordFiles(name, password), ...(ca !== null && { "ca.pem": ca }) };
-  const configuration = agentConfiguration({ name, addresses, hasCa: ca !== null, agentPort });
-  const units = agentUnitFiles(name, agentPort, Object.keys(secrets));
-  return { ...secrets, [AGENT_CONF]: configuration, ...units };
+  const hasCa = ca !== null;
+  return {
+    ...secrets,
+    [URL_FILE]: `${appUrl(name, password, agentPort)}\n`,
+    [AGENT_CONF]: agentConfiguration({ name, addresses, hasCa, agentPort, isSidecar: false }),
+    ...agentUnitFiles(name, agentPort, Object.keys(secrets)),
+  };
 }

@@ -1,4 +1,4 @@
-/** Keeps `paxlock password --drop-old` from cutting off an agent whose new password has not arrived yet. */
+/** Keeps `paxlock password --drop-old` from cutting off an agent or its application, which still has an old password. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { readStatus } from "../../admin/status.ts";
 import type { Millis, NodeId } from "../../base/ids.ts";
@@ -17,7 +17,7 @@ export async function checkAgents(
   request: Request,
   user: string,
   kept: string,
-  advice = "install the new password there first, or pass --force",
+  advice = "first let the application or its agent log in with the new password there, or pass --force",
 ): Promise<readonly string[]> {
   const rules = (await passwordRules(request, user)) ?? [];
   if (rules.length <= 1) return [];

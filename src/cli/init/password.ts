@@ -9,6 +9,7 @@ import {
   passwordFiles,
   passwordRule,
   PROMETHEUS,
+  URL_FILE,
 } from "./client-files.ts";
 import { ADMIN, nodeDirectory, readCluster } from "./cluster.ts";
 import { Directory } from "./directory.ts";
@@ -59,8 +60,14 @@ export async function password(argv: readonly string[]): Promise<void> {
   }
   for (const name of [...nodes, own]) directory.update(name, passwordFiles(user, next));
   const changed = (nodes.length > 0 ? nodes : [own]).map((name) => directory.path(name));
+  let step = `Install ${changed.join(", ")} again`;
+  const url = `${own}/${URL_FILE}`;
+  if (directory.has(url)) {
+    directory.update(own, { [URL_FILE]: directory.read(url).replace(/:[^:@/]*@/, `:${next}@`) });
+    step = `Restart the application with the URL in ${directory.path(url)}`;
+  }
   process.stdout.write(
-    `The user ${user} now also has a new password. Install ${changed.join(", ")} again, and then run:\n` +
+    `The user ${user} now also has a new password. ${step}, and then run:\n` +
       `  paxlock password ${user} --drop-old${directory.option}\n`,
   );
 }

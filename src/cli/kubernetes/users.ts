@@ -5,6 +5,7 @@
 import { AGENT_CONF } from "../init/agent-units.ts";
 import {
   agentConfiguration,
+  appRules,
   identityIn,
   newPassword,
   passwordRule,
@@ -57,13 +58,19 @@ export async function applyUsers(api: Api, request: Request, settings: Settings)
     const { name, limits } = user;
     await currentPassword(api, user);
     if (limits !== null) await request("TENANT", "SET", name, ...limitWords(limits));
-    const rules = limits === null ? PROMETHEUS_RULES : ["~*", "&*", "+@all", `tenant=${name}`];
+    const rules = limits === null ? PROMETHEUS_RULES : appRules(name);
     const secret = await applyPassword(api, request, user, ["on", ...rules]);
     if (limits === null) {
       await secret.update({ username: name });
       continue;
     }
-    const text = agentConfiguration({ name, addresses, hasCa: true, agentPort: APP_AGENT_PORT });
+    const text = agentConfiguration({
+      name,
+      addresses,
+      hasCa: true,
+      agentPort: APP_AGENT_PORT,
+      isSidecar: true,
+    });
     const { identity } = await identityOf(request);
     // A sidecar starts once its Secret has this key.
     await secret.update({ [AGENT_CONF]: identity === "" ? text : withIdentity(text, identity) });

@@ -113,8 +113,14 @@ export function passwordUse(
   const own = agents.filter((agent) => isWorking(agent) && agent.user === user);
   const sentence = (those: readonly ListedAgent[], what: string): string[] =>
     those.length === 0 ? [] : [describe(findingOf(those, NAMED_MAX.maintenance), what)];
-  const old = own.filter(({ passwordIndex = index }) => passwordIndex !== index);
-  const unknown = own.filter(({ passwordIndex }) => passwordIndex === undefined);
+  const indexesOf = (agent: ListedAgent): number[] =>
+    [agent, ...(agent.clientLogins ?? [])].flatMap((login) =>
+      login.user === user ? (login.passwordIndex ?? []) : [],
+    );
+  const old = agents.filter(
+    (agent) => isWorking(agent) && indexesOf(agent).some((used) => used !== index),
+  );
+  const unknown = own.filter((agent) => indexesOf(agent).length === 0);
   return {
     obstacle: sentence(old, "would lose the login")[0] ?? null,
     warnings: [

@@ -30,6 +30,7 @@ export class LinkedAgent {
   #reported: {
     readonly report: SelfReport;
     readonly login: ReportedLogin | null;
+    readonly clientLogins: readonly ReportedLogin[];
     readonly atMs: Millis;
   } | null = null;
   /** The latest login of a stream. `error` is set if it was the agent's own, and was refused. */
@@ -40,20 +41,18 @@ export class LinkedAgent {
 
   /** The memory for the parts of the report that have no small limit. */
   get memoryBytes(): number {
-    return this.#reported?.login?.user.length ?? 0;
+    const { login, clientLogins = [] } = this.#reported ?? {};
+    return clientLogins.reduce((sum, { user }) => sum + user.length, login?.user.length ?? 0);
   }
 
   /** `frame` is null if the agent now reports to another node. */
   reported(frame: ReportFrame | null, atMs: Millis): void {
     const before = this.#reported?.login ?? null;
     const sent = frame?.login ?? null;
-    const login = sent && {
-      user: sent.user,
-      hash: HASHES.sha256(sent.password),
-      refusedName: nameOfRefused(sent),
-    };
+    const login = sent && hashed(sent);
+    const clientLogins = frame?.clientLogins?.map(hashed) ?? [];
     if (before !== null && before.hash !== login?.hash) this.#attempt = null;
-    this.#reported = frame && { report: frame.report, login, atMs };
+    this.#reported = frame && { report: frame.report, login, clientLogins, atMs };
     this.#verdict = null;
     this.id = frame?.report.id ?? this.id;
     this.owesGoodbye = frame?.saysGoodbye === true;
@@ -90,7 +89,10 @@ export class LinkedAgent {
     // Open connections keep working with a revoked password, but the next move would close them.
     if (login !== null && !this.#isValid(login, users))
       return failed(login.refusedName, WRONG_PASS.text, 0);
-    const user = login?.user ?? attempt?.user;
+    const clientLogins = reported.clientLogins
+      .map((each) => ({ user: printable(each.user), passwordIndex: passwordIndexOf(each, users) }))
+      .filter(({ passwordIndex }) => passwordIndex >= 0);
+    const user = login?.user ?? attempt?.user ?? clientLogins[0]?.user;
     const isAnonymous = user === undefined && needsLogin({ authenticated: false }, users);
     const passwordIndex = login === null ? -1 : passwordIndexOf(login, users);
     return {
@@ -99,6 +101,7 @@ export class LinkedAgent {
       user: printable(user ?? ""),
       login: isAnonymous ? "none" : "ok",
       ...(passwordIndex >= 0 && { passwordIndex }),
+      ...(clientLogins.length > 0 && { clientLogins }),
     };
   }
 
@@ -112,6 +115,10 @@ export class LinkedAgent {
     }
     return this.#verdict.isValid;
   }
+}
+
+function hashed(login: Login): ReportedLogin {
+  return { user: login.user, hash: HASHES.sha256(login.password), refusedName: nameOfRefused(login) };
 }
 
 function passwordIndexOf({ user, hash }: ReportedLogin, users: UserDirectory): number {

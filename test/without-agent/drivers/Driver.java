@@ -170,7 +170,13 @@ public class Driver {
 
   static JedisConnectionFactory jedisAtAgent() {
     var url = URI.create(AGENT_URL);
-    return new JedisConnectionFactory(new RedisStandaloneConfiguration(url.getHost(), url.getPort()));
+    var server = new RedisStandaloneConfiguration(url.getHost(), url.getPort());
+    if (url.getUserInfo() != null) {
+      var login = url.getUserInfo().split(":");
+      server.setUsername(login[0]);
+      server.setPassword(login[1]);
+    }
+    return new JedisConnectionFactory(server);
   }
 
   static Library open(String name) {
