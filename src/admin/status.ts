@@ -219,6 +219,8 @@ const STATUS = record({
   outages: optional(integer),
   /** Set while the node has `maxclients` connections. */
   clientsFull: optional(flag),
+  /** Set while the node serves no clients, because only its peers have a password. */
+  lacksPassword: optional(flag),
   /** Absent while all counts are 0. */
   agents: optional(AGENT_SUMMARY),
   /** The places where the data directory is damaged. Absent if none is known. */

@@ -1,6 +1,7 @@
 /** The definition of readiness. `/readyz`, PAXOS.HEALTH, the reported role and the Sentinel master all derive from it. */
 import { quarantineReason } from "../admin/divergence.ts";
 import { DEFAULT_USER } from "./access/acl-user.ts";
+import { LACKS_PASSWORD } from "./access/protection.ts";
 import type { ServerPort } from "./server-port.ts";
 import type { GroupStatistics } from "./statistics.ts";
 
@@ -12,6 +13,8 @@ export interface ReadinessProblem {
 
 /** Returns the reason why clients should use another node, or null. An ordinary election is no such reason. */
 export function readinessProblem(server: ServerPort, user = DEFAULT_USER): ReadinessProblem | null {
+  if (server.usersState(user) === "no-password")
+    return { cause: "users", text: `this node ${LACKS_PASSWORD}` };
   const groups = requiredGroups(server);
   const quarantined = groups.find(({ isQuarantined }) => isQuarantined);
   if (quarantined !== undefined)

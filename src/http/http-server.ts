@@ -6,6 +6,7 @@ import fastify, { type FastifyError, type FastifyInstance, type FastifyRequest }
 import { isLoopback } from "../base/address.ts";
 import { HTTP_BODY_BYTES_MAX, HTTP_HEAD_BYTES_MAX, KEY_BYTES_MAX } from "../base/limits.ts";
 import { DEFAULT_USER } from "../commands/access/acl-user.ts";
+import { LACKS_PASSWORD } from "../commands/access/protection.ts";
 import { infoSpec } from "../commands/redis/info.ts";
 import type { Settings } from "../config/settings.ts";
 import { splitPatterns } from "../machine/keyspace/pattern-list.ts";
@@ -281,6 +282,8 @@ export class HttpServer {
     const { url = "" } = request.routeOptions;
     // The dispatcher restricts the routes that send commands. Lock activity does not pass through it.
     const usersState = directory.usersState(DEFAULT_USER);
+    if (usersState === "no-password")
+      return { status: 403, code: "DENIED", detail: `this node ${LACKS_PASSWORD}` };
     if (usersState === "catching-up" || (usersState !== "confirmed" && url === "/v1/activity"))
       return STARTING;
     const user = logIn(request, directory);

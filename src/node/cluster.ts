@@ -5,6 +5,7 @@
 import { hostname } from "node:os";
 import { formatEndpoint, formatPeers } from "../base/address.ts";
 import { assert } from "../base/assert.ts";
+import type { Protection } from "../base/protection.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { VERSION } from "../config/version.ts";
 import { FEATURE_LEVEL } from "../machine/feature-level.ts";
@@ -63,6 +64,8 @@ export function createTransport(parts: {
   /** See {@link PeerTransportOptions.levelInUse}. */
   readonly levelInUse: () => number;
   readonly isServing: () => boolean;
+  readonly protection: () => Protection;
+  readonly onLinked: () => void;
 }): PeerTransport {
   const { configuration, folder, listener, bootstrap, log, levelInUse, isServing } = parts;
   const { meta, storage, boot } = folder;
@@ -85,6 +88,8 @@ export function createTransport(parts: {
     },
     configured: configuration.peers,
     isServing,
+    protection: parts.protection,
+    onLinked: parts.onLinked,
     onAnswer: (peer, answer) => {
       bootstrap.check.heard(peer, answer);
     },

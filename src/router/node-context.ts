@@ -61,6 +61,8 @@ export interface RouterOptions {
   readonly diskDamage?: () => string;
   /** Returns true while the node has `maxclients` connections. */
   readonly clientsFull?: () => boolean;
+  /** Returns true while the node serves no clients, because only its peers have a password. */
+  readonly lacksPassword?: () => boolean;
   /** Returns null until the node serves clients. */
   readonly agents?: () => {
     readonly counts: { readonly links: number };

@@ -17,10 +17,12 @@ import {
   REDLOCK_DATABASES,
 } from "../base/limits.ts";
 import type { Clock, Scheduler } from "../base/ports.ts";
+import type { Protection } from "../base/protection.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import { StaleInput } from "../base/stale-input.ts";
 import { WarningThrottle } from "../base/warning-throttle.ts";
 import { defaultUser, findUser, needsLogin } from "../commands/access/acl-user.ts";
+import { LACKS_PASSWORD, lacksPassword } from "../commands/access/protection.ts";
 import type { ListenerKind } from "../commands/session.ts";
 import { isSubscriber } from "../commands/redis/pubsub.ts";
 import type { Settings } from "../config/settings.ts";
@@ -116,6 +118,8 @@ export class Server {
   isUnready = (): boolean => false;
   /** True if the replica that stores the users is quarantined. */
   areUsersQuarantined = (): boolean => false;
+  peerProtection = (): Protection => "none";
+  #lacksPassword = false;
   /** Null until the node serves. Until then, only the default user is known. */
   #users: UserWatch | null = null;
   /** Null until the node serves. */
@@ -251,7 +255,24 @@ export class Server {
     return this.#users?.user(name) ?? null;
   }
 
+  get lacksPassword(): boolean {
+    return this.#lacksPassword;
+  }
+
+  /** Turns all clients away while only the peers have a password. Call it before a new link carries a message. */
+  reviewProtection(): void {
+    // The users are unknown until the node serves.
+    if (this.#dispatch === null || this.#settings.values.rescueDefaultUser) return;
+    const before = this.#lacksPassword;
+    this.#lacksPassword = lacksPassword(this.#directory, this.peerProtection());
+    if (before || !this.#lacksPassword) return;
+    this.#warn(`this node ${LACKS_PASSWORD}`, "");
+    this.#links?.closeAll();
+    for (const connection of this.#connections.values()) connection.destroy();
+  }
+
   usersState(user: string): UsersState {
+    if (this.#lacksPassword) return "no-password";
     if (this.areUsersQuarantined()) return "quarantined";
     return this.#users?.stateFor(user) ?? "confirmed";
   }
@@ -272,6 +293,7 @@ export class Server {
     this.#nodeId = nodeId;
     this.#dispatch = dispatch;
     this.#isAlone = isAlone;
+    this.reviewProtection();
     // Clients that connected during startup may have disconnected since.
     this.#staleInput.hold();
     for (const [socket, kind] of this.#takeEarly()) {
@@ -587,8 +609,13 @@ export class Server {
     return excess <= 0;
   }
 
-  /** Enforces protected mode: rejects a non-local client if no password is required. Returns true if it was rejected. */
+  /** Enforces protected mode and the peers' password. Returns true if the client was rejected. */
   #rejectIfProtected(socket: Socket): boolean {
+    if (this.#lacksPassword) {
+      this.counters.connectionsRejected += 1;
+      refuse(socket, errors.NO_PASSWORD);
+      return true;
+    }
     if (!this.#settings.values.protectedMode || isLoopback(socket.remoteAddress ?? ""))
       return false;
     if (defaultUser(this.#directory).needsPassword(this.#directory)) return false;
@@ -601,6 +628,7 @@ export class Server {
   applyUserChanges(): void {
     const changed = this.#users?.takeChanged() ?? [];
     if (changed.length === 0) return;
+    this.reviewProtection();
     const names = new Set(changed);
     for (const connection of [...this.#connections.values()]) {
       const { session } = connection;
@@ -682,6 +710,7 @@ export class Server {
   }
 
   #sweep(now: number): void {
+    this.reviewProtection();
     this.traffic.sweep(now);
     this.#links?.sweep(now);
     const limitMs = this.#settings.values.idleTimeoutSeconds * 1000;

@@ -32,6 +32,7 @@ import type { Millis, NodeId } from "../base/ids.ts";
 import { PEER_HANDSHAKE_BYTES_MAX } from "../base/limits.ts";
 import type { Lineage } from "../base/lineage.ts";
 import { isDescendantOf, parentClusterId } from "../base/lineage.ts";
+import { PROTECTIONS, type Protection } from "../base/protection.ts";
 import { LEAST_FEATURE_LEVEL } from "../machine/feature-level.ts";
 
 export const HANDSHAKE_VERSION = 2;
@@ -71,6 +72,8 @@ export interface Identity {
   readonly isServing?: boolean;
   /** The node's `Storage.logEnd` when this process started. */
   readonly logEnd: number;
+  /** Absent if the node is of the previous release. */
+  readonly protection?: Protection;
 }
 
 /** The reason for rejecting a handshake. The text names both nodes by ID, so it makes sense in either node's log. */
@@ -249,6 +252,7 @@ function writeIdentity(writer: ByteWriter, identity: Identity): void {
   writer.text(identity.site);
   writer.u8(Number(identity.isServing === true));
   writer.varint(identity.logEnd);
+  if (identity.protection !== undefined) writer.u8(PROTECTIONS.indexOf(identity.protection));
 }
 
 function readIdentity(reader: ByteReader): Identity {
@@ -273,6 +277,7 @@ function readIdentity(reader: ByteReader): Identity {
     site: printable(rest.text()),
     ...(rest.u8() === 1 && { isServing: true }),
     logEnd: rest.varint(),
+    ...(rest.remaining > 0 && { protection: PROTECTIONS[rest.u8()] ?? "password" }),
   };
   if (!rest.failed()) return { ...head, ...tail };
   if (head.featureLevel >= LEAST_FEATURE_LEVEL) reader.fail();

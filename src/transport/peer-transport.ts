@@ -28,6 +28,7 @@ import type {
   Transport,
   TransportHandler,
 } from "../base/ports.ts";
+import { PROTECTIONS, type Protection } from "../base/protection.ts";
 import type { Roster } from "../base/roster.ts";
 import type { Acquaintances } from "./admission.ts";
 import { Admission } from "./admission.ts";
@@ -66,6 +67,9 @@ export interface PeerTransportOptions {
   readonly configured?: readonly PeerAddress[];
   /** See {@link Identity.isServing}. */
   readonly isServing?: () => boolean;
+  readonly protection?: () => Protection;
+  /** Called for each new link, before it carries a message. */
+  readonly onLinked?: () => void;
   /** The highest feature level in use on this node. Peers that do not support it are rejected. */
   readonly levelInUse: () => number;
   readonly acquaintances: Acquaintances;
@@ -105,8 +109,8 @@ export class PeerTransport implements Transport {
   readonly #removedBy = new Set<NodeId>();
   readonly #seceded = new Set<NodeId>();
   #lineage: Lineage | null = null;
-  /** The feature levels that each node reported when it last connected. */
-  readonly #featureLevels = new Map<NodeId, number>();
+  /** What each node reported when it last connected. */
+  readonly #identities = new Map<NodeId, Identity>();
   /** Incoming connections that are in the handshake, or were rejected and have not closed yet. */
   readonly #answers = new Set<Answer>();
   readonly #probes = new Set<Dial>();
@@ -207,7 +211,16 @@ export class PeerTransport implements Transport {
   }
 
   featureLevelOf(node: NodeId): number | undefined {
-    return this.#featureLevels.get(node);
+    return this.#identities.get(node)?.featureLevel;
+  }
+
+  /** The strongest protection of a peer, connected or not. A node that only waits to be added does not count. */
+  get peerProtection(): Protection {
+    const reported = [...this.#peers.values()].map(({ id, address }) => {
+      const other = this.#identities.get(id);
+      return address !== null || other?.isServing === true ? other?.protection : undefined;
+    });
+    return PROTECTIONS.findLast((each) => reported.includes(each)) ?? "none";
   }
 
   problemOf(node: NodeId): LinkProblem | null {
@@ -470,7 +483,8 @@ export class PeerTransport implements Transport {
     peer.knock = null;
     this.#rememberIp(peer, link);
     this.#removedBy.delete(peer.id);
-    this.#featureLevels.set(peer.id, other.featureLevel);
+    this.#identities.set(peer.id, other);
+    this.#options.onLinked?.();
     this.#rejections.clear(peer.id);
     peer.announced = other.address;
     peer.full = false;
@@ -797,7 +811,12 @@ export class PeerTransport implements Transport {
   }
 
   #identity(): Identity {
-    return { ...this.#self, isServing: this.#options.isServing?.() ?? false };
+    const { isServing, protection } = this.#options;
+    return {
+      ...this.#self,
+      isServing: isServing?.() ?? false,
+      ...(protection && { protection: protection() }),
+    };
   }
 }
 

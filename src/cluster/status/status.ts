@@ -79,6 +79,7 @@ export function nodeStatus(
     ...(degradation === null ? {} : { degraded: degradation }),
     ...(repeatedOutages === 0 ? {} : { outages: repeatedOutages }),
     ...(diskDamage === "" ? {} : { diskDamage }),
+    ...(options.lacksPassword?.() === true ? { lacksPassword: true } : {}),
     ...(options.clientsFull?.() === true ? { clientsFull: true } : {}),
     ...(agents === undefined || Object.values(agents).every((value) => value === 0)
       ? {}

@@ -14,6 +14,7 @@ import type {
   RestoreStatus,
   SinkError,
 } from "../../admin/status.ts";
+import { LACKS_PASSWORD } from "../access/protection.ts";
 import { agentWarnings } from "./fleet.ts";
 import { optionWarnings } from "./option-differences.ts";
 import { restoreWarnings } from "./restore-status.ts";
@@ -206,6 +207,9 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
     problems: [
       ...divergenceProblems(findingsOf(statuses)),
       ...nodeProblems(nodes),
+      ...statuses
+        .filter(({ lacksPassword }) => lacksPassword)
+        .map(({ node }) => `node ${node} ${LACKS_PASSWORD}`),
       ...diskProblems(nodes, groups),
       ...statuses.flatMap(degradationProblems),
       ...statuses.flatMap(damageProblems),
