@@ -67,6 +67,26 @@ suite(
       });
     });
 
+    test("the application cannot release its locks by clearing a cache", async () => {
+      await withApplication(async ({ connect }) => {
+        const application = connect();
+        assert.is(await application.set("job", "me", "NX"), "OK");
+        assert.is(await application.set("", "me", "NX"), "OK");
+        for (const name of ["FLUSHDB", "flushall"]) {
+          for (const attempt of [
+            async () => application.call(name),
+            async () => application.call(name, "ASYNC"),
+            async () => application.eval(`return redis.call("${name}")`, 0),
+            async () => application.eval(`return redis.pcall("${name}")`, 1, "job"),
+          ])
+            assert.match(await attempt().then(String, String), "keep caches in Redis");
+          const transaction = application.multi().call(name).exec();
+          assert.match(await transaction.then(String, String), "EXECABORT");
+        }
+        assert.is(await application.get("job"), "me");
+      });
+    });
+
     test("an old password is not dropped until the application uses its new URL", async () => {
       await withApplication(async ({ connect, admin }) => {
         const old = connect();

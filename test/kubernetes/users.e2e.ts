@@ -70,6 +70,7 @@ suite("kubernetes/users", (test) => {
         fake.secret("billing", "agent.conf"),
         /^user billing$[^]*^follow-nodes yes$[^]*^cluster-identity \w+$/m,
       );
+      assert.match(String(await request("ACL", "GETUSER", "billing")), "+@all -flushdb -flushall,");
       assert.match(String(await request("ACL", "GETUSER", "prometheus")), "-@all +info,");
       assert.equal(await passwordRules(request, "billing"), [
         passwordRule(fake.secret("billing", "password")),

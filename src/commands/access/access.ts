@@ -139,8 +139,11 @@ export class Access implements SessionAccess {
     if (!spec.flags.includes("no_auth") && !this.#mayCall(spec, args)) {
       return { reason: "command", object: spec.name };
     }
-    for (const { key, flags } of findKeys(spec, args) ?? []) {
-      if (!this.#mayUse(key, flags)) return { reason: "key", object: key };
+    // An application's user is checked for every command, and may use all keys.
+    if (!this.#hasAllKeys) {
+      for (const { key, flags } of findKeys(spec, args) ?? []) {
+        if (!this.#mayUse(key, flags)) return { reason: "key", object: key };
+      }
     }
     const { channels, revealedKeys } = spec;
     if (revealedKeys !== undefined && !this.#mayReadAll(revealedKeys(args))) {
@@ -158,7 +161,7 @@ export class Access implements SessionAccess {
   allowsAll(commands: readonly CommandSpec[], keys: readonly string[]): boolean {
     return (
       commands.every((spec) => this.#mayCall(spec, [])) &&
-      keys.every((key) => this.#mayUse(key, READ_AND_WRITTEN))
+      (this.#hasAllKeys || keys.every((key) => this.#mayUse(key, READ_AND_WRITTEN)))
     );
   }
 
@@ -168,6 +171,11 @@ export class Access implements SessionAccess {
       (allowed) =>
         allowed === "*" || (isPattern ? allowed === name : matchesChannel(allowed, name)),
     );
+  }
+
+  get #hasAllKeys(): boolean {
+    const first = this.#keys[0];
+    return first?.glob === "*" && first.reads && first.writes;
   }
 
   #changeAll(isAllowed: boolean): void {
