@@ -114,7 +114,7 @@ suite("transport/handshake", (test) => {
     const message = {
       kind: "hello",
       to: 1,
-      identity: identity({ node: 2, pinnedLevel: 6 }),
+      identity: identity({ node: 2, pinnedLevel: 6, protection: "users" }),
     } as const;
     const bytes = encode(message);
     const body = Buffer.concat([bytes.subarray(0, -4), Uint8Array.of(7, 7)]);
