@@ -57,9 +57,9 @@ suite(
         const stranger = await RespClient.connect({ port: agentPort });
         try {
           for (const line of ["GET job", "DEL job", "LOCK.LIST", "SUBSCRIBE a", "ACL WHOAMI"])
-            assert.match(String(await stranger.call(...line.split(" "))), "NOAUTH", line);
+            assert.match(JSON.stringify(await stranger.call(...line.split(" "))), "NOAUTH", line);
           await stranger.call("RESET");
-          assert.match(String(await stranger.call("GET", "job")), "NOAUTH");
+          assert.match(JSON.stringify(await stranger.call("GET", "job")), "NOAUTH");
         } finally {
           stranger.close();
         }

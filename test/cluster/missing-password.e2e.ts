@@ -8,6 +8,7 @@ import {
 } from "../support/paxlock-cluster.ts";
 import { runPaxlock } from "../support/paxlock-process.ts";
 import { RespClient } from "../support/resp-client.ts";
+import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
 import { until } from "../support/until.ts";
 
@@ -20,7 +21,7 @@ async function reply(port: number, ...lines: readonly string[]): Promise<string>
   try {
     let last: unknown;
     for (const line of lines) last = await client.call(...line.split(" "));
-    return String(last);
+    return last instanceof RespError ? last.message : String(last);
   } catch (thrown) {
     return String(thrown);
   } finally {
