@@ -7,7 +7,7 @@ import { createHash } from "node:crypto";
 import { readdirSync, readFileSync } from "node:fs";
 import { delimiter, resolve } from "node:path";
 import { missingPrograms } from "../../test/support/programs.ts";
-import { UPGRADED_RELEASES } from "../../test/upgrade/released-build.ts";
+import { LAST_RELEASE } from "../../test/upgrade/released-build.ts";
 import { releaseProblems } from "./checks.ts";
 import { runStages, succeeds } from "./stages.ts";
 import { buildTarballs, tryTarballs } from "./tarballs.ts";
@@ -76,7 +76,7 @@ async function release(selected: readonly string[]): Promise<void> {
     version,
     lockfileVersion: versionIn("package-lock.json"),
     changelog: readFileSync("docs/changelog.md", "utf8"),
-    released: isWhole ? [...tags, ...UPGRADED_RELEASES.map((earlier) => earlier.version)] : [],
+    released: isWhole ? [...tags, LAST_RELEASE.version] : [],
     uncommitted: changed(SOURCES),
     isShallow: git("rev-parse", "--is-shallow-repository")[0] === "true",
     missingPrograms: isWhole ? missingPrograms(TOOLCHAINS) : [],

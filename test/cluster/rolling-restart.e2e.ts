@@ -17,7 +17,7 @@ import * as assert from "uvu/assert";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
-import { PREVIOUS_LEVEL_RELEASE, unavailable } from "../upgrade/released-build.ts";
+import { LAST_RELEASE, unavailable } from "../upgrade/released-build.ts";
 import {
   UPGRADE_GUARANTEE,
   upgradeUnderLoad,
@@ -48,9 +48,9 @@ function newerRelease(scratch: string): URL {
   return pathToFileURL(join(scratch, "/"));
 }
 
-upgradeUnderLoadSuite(PREVIOUS_LEVEL_RELEASE);
+upgradeUnderLoadSuite(LAST_RELEASE);
 
-if (unavailable(PREVIOUS_LEVEL_RELEASE.commit) !== null) {
+if (unavailable(LAST_RELEASE.commit) !== null) {
   suite(
     "cluster/rolling-restart: without history",
     (test) => {

@@ -14,6 +14,8 @@ import { untilWith } from "./until.ts";
 export interface ClusterOptions {
   /** @default 3 */
   readonly nodes?: number;
+  /** The IDs of the nodes. @default 1 to `nodes` */
+  readonly ids?: readonly number[];
   /** More options of `paxlock serve` for every node. */
   readonly args?: readonly string[];
   /** Additional environment variables for every node. */
@@ -85,7 +87,8 @@ export class PaxlockCluster {
   /** Chooses ports; starts nothing. `scratch` is a folder that the caller removes. */
   static async prepare(options: ClusterOptions, scratch: string): Promise<PaxlockCluster> {
     const cluster = new PaxlockCluster(options, scratch);
-    for (let id = 1; id <= (options.nodes ?? 3); id += 1) await cluster.#choosePorts(id);
+    const { nodes = 3, ids = Array.from({ length: nodes }, (_, index) => index + 1) } = options;
+    for (const id of ids) await cluster.#choosePorts(id);
     return cluster;
   }
 
@@ -131,9 +134,9 @@ export class PaxlockCluster {
     ];
   }
 
-  /** Starts initial members, without waiting for an election. */
-  async start(ids: readonly number[]): Promise<void> {
-    const starts = ids.map(async (id) => this.#start(id, ["--peers", this.peers()]));
+  /** Starts initial members, without waiting for an election. `firstArgs` do not apply to their restarts. */
+  async start(ids: readonly number[], firstArgs: readonly string[] = []): Promise<void> {
+    const starts = ids.map(async (id) => this.#start(id, ["--peers", this.peers()], firstArgs));
     // If one start fails, the others must finish first, so that `destroy` finds their processes.
     await Promise.allSettled(starts);
     await Promise.all(starts);
@@ -281,7 +284,11 @@ export class PaxlockCluster {
     return [...this.#nodes].filter(([, node]) => node.exit === null).map(([id]) => id);
   }
 
-  async #start(id: number, own: readonly string[]): Promise<Paxlock> {
+  async #start(
+    id: number,
+    own: readonly string[],
+    firstArgs: readonly string[] = [],
+  ): Promise<Paxlock> {
     const doors = [...this.#portsOf(id).doors].flatMap(([door, port]) => [
       `--${door}-port`,
       String(port),
@@ -291,7 +298,7 @@ export class PaxlockCluster {
     const behind = network === undefined ? [] : ["--peer-bind", bind];
     const args = ["--node-id", String(id), ...behind, ...own, ...doors, ...common];
     const options = { args, directory: this.directory(id), port: this.clientPort(id), tls, root };
-    const node = await Paxlock.start({ ...options, env }, this.#scratch);
+    const node = await Paxlock.start({ ...options, env, firstArgs }, this.#scratch);
     this.#nodes.set(id, node);
     return node;
   }

@@ -15,6 +15,8 @@ import { withTemporaryDirectory } from "./temporary-directory.ts";
 export interface PaxlockOptions {
   /** More options of `paxlock serve`, such as `["--groups", "2"]`. */
   readonly args?: readonly string[];
+  /** Options that a restart omits. */
+  readonly firstArgs?: readonly string[];
   /** The data directory. The default is a temporary directory. */
   readonly directory?: string;
   /** Added to the test's environment variables. The test's own `PAXLOCK_*` variables are not inherited. */
@@ -76,7 +78,7 @@ export class Paxlock {
   readonly #clients: RespClient[] = [];
   #root: URL;
   /** Options for the current process only. */
-  #addedArgs: readonly string[] = [];
+  #addedArgs: readonly string[];
   #process: ManagedProcess;
   #stdoutBefore = "";
   #stderrBefore = "";
@@ -84,6 +86,7 @@ export class Paxlock {
   private constructor(options: PaxlockOptions, cwd: string, port: number) {
     this.#options = options;
     this.#cwd = cwd;
+    this.#addedArgs = options.firstArgs ?? [];
     this.#root = options.root ?? ROOT;
     this.port = port;
     this.directory = options.directory ?? join(cwd, "data");

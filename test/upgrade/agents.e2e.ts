@@ -1,15 +1,17 @@
-/** Agents and connectors of this build and of an earlier release work with the nodes of both, and move between them. */
+/** Agents and connectors of this build and of the previous release work with the nodes of both, and move between them. */
 // runner: online (installs the packages of an earlier release)
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
 import * as assert from "uvu/assert";
-import { LOCK_STATS } from "../../src/admin/lock-stats.ts";
 import * as current from "../../src/client/index.ts";
+import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { withAgents } from "../support/agent-process.ts";
+import { taken } from "../support/moves.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { suite } from "../support/suite.ts";
 import { until } from "../support/until.ts";
-import { RELEASE_0_12, RELEASE_0_13, releasedBuild, unavailable } from "./released-build.ts";
+import { untilLevel } from "./levels.ts";
+import { LAST_RELEASE, releasedBuild, unavailable } from "./released-build.ts";
 
 const THIS_BUILD = new URL("../../", import.meta.url);
 
@@ -62,7 +64,6 @@ class Application {
     assert.equal([this.#counts, this.#messages], [expected, expected], this.#name);
   }
 
-  /** Revision 1 ties these commands to their node, so they use a connection that no restart meets. */
   async wait(): Promise<void> {
     const [waiter, key] = [this.#redis.duplicate(), `${this.#name}:list`];
     try {
@@ -82,69 +83,54 @@ class Application {
 suite(
   "upgrade/agents",
   (test) => {
-    for (const release of [RELEASE_0_12, RELEASE_0_13]) {
-      test(`old and new agents and connectors notice nothing of a rolling upgrade from ${release.version}`, async () => {
-        const root = await releasedBuild(release.commit);
-        const released = (await import(
-          new URL("dist/client/index.js", root).href
-        )) as typeof current;
-        await withPaxlockCluster({ root }, async (cluster) => {
-          const nodes = cluster.ids.map((id) => `127.0.0.1:${cluster.clientPort(id)}`);
-          await withAgents([{ nodes, root }, { nodes }], async (agents) => {
-            const applications = [
-              ...agents.map(({ port }) => new Redis({ host: "127.0.0.1", port, db: 3 })),
-              ...[released, current].map(
-                (build) => new Redis({ Connector: build.agentConnector(nodes), db: 3 }),
+    test(`old and new agents and connectors notice nothing of a rolling upgrade from ${LAST_RELEASE.version} and its rollback`, async () => {
+      const root = await releasedBuild(LAST_RELEASE.commit);
+      const released = (await import(new URL("dist/client/index.js", root).href)) as typeof current;
+      await withPaxlockCluster({ root }, async (cluster) => {
+        await untilLevel(cluster, LAST_RELEASE.featureLevel);
+        const nodes = cluster.ids.map((id) => `127.0.0.1:${cluster.clientPort(id)}`);
+        await withAgents([{ nodes, root }, { nodes }], async (agents) => {
+          const applications = [
+            ...agents.map(({ port }) => new Redis({ host: "127.0.0.1", port, db: 3 })),
+            ...[released, current].map(
+              (build) => new Redis({ Connector: build.agentConnector(nodes), db: 3 }),
+            ),
+          ].map(
+            (redis, index) =>
+              new Application(
+                `${index % 2 === 0 ? "old" : "new"} ${index < 2 ? "agent" : "connector"}`,
+                redis,
               ),
-            ].map(
-              (redis, index) =>
-                new Application(
-                  `${index % 2 === 0 ? "old" : "new"} ${index < 2 ? "agent" : "connector"}`,
-                  redis,
-                ),
-            );
-            const check = async (work: Promise<unknown>): Promise<void> => {
-              await Promise.all(applications.map(async (each) => each.countDuring(work)));
-              for (const each of applications) await each.wait();
-            };
-            const upgraded = new Set<number>();
-            const restartAll = async (): Promise<void> => {
-              for (const id of cluster.ids) {
-                await check(
-                  cluster
-                    .node(id)
-                    .restart(THIS_BUILD)
-                    .then(async () => Promise.all([cluster.untilWell(), sleep(RELINK_MS)])),
-                );
-                upgraded.add(id);
-                const stats = LOCK_STATS.decode(
-                  await (await cluster.node(id).client()).call("LOCK.STATS"),
-                );
-                assert.equal(
-                  stats?.missingNodes,
-                  cluster.ids.filter((each) => !upgraded.has(each)),
-                );
-              }
-            };
-            try {
-              await check(Promise.resolve());
-              await restartAll();
+          );
+          const check = async (work: Promise<unknown>): Promise<void> => {
+            await Promise.all(applications.map(async (each) => each.countDuring(work)));
+            for (const each of applications) await each.wait();
+          };
+          const upgrade = async (action: string): Promise<unknown> =>
+            taken(await cluster.node(1).client(), "PAXOS.UPGRADE", action);
+          const restartAll = async (build: URL): Promise<void> => {
+            for (const id of cluster.ids) {
               await check(
-                until(
-                  "the feature level has risen",
-                  async () =>
-                    ((await cluster.status(1))?.groups[0]?.featureLevel ?? 0) >
-                    release.featureLevel,
-                ),
+                cluster
+                  .node(id)
+                  .restart(build)
+                  .then(async () => Promise.all([cluster.untilWell(), sleep(RELINK_MS)])),
               );
-              await restartAll();
-            } finally {
-              for (const each of applications) each.close();
             }
-          });
+          };
+          try {
+            await check(Promise.resolve());
+            await upgrade("HOLD");
+            for (const build of [THIS_BUILD, root, THIS_BUILD]) await restartAll(build);
+            await check(upgrade("CONFIRM"));
+            await check(untilLevel(cluster, FEATURE_LEVEL));
+            await restartAll(THIS_BUILD);
+          } finally {
+            for (const each of applications) each.close();
+          }
         });
       });
-    }
+    });
   },
-  { timeoutMs: 240_000, unavailable: unavailable(RELEASE_0_12.commit) },
+  { timeoutMs: 240_000, unavailable: unavailable(LAST_RELEASE.commit) },
 );

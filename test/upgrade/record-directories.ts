@@ -4,7 +4,7 @@
  *     node --import tsx test/upgrade/record-directories.ts COMMIT FEATURE-LEVEL [NAME]
  *
  * The load runs twice with a pause, so that each feature is both in a checkpoint and in the log after it. The nodes
- * are then killed with SIGKILL while clients take and release locks. From level 8, the release also takes a backup of
+ * are then killed with SIGKILL while clients take and release locks. The release also takes a backup of
  * the single node. NAME replaces `level-N` in the file names, for a second release of one level.
  */
 import { execFileSync } from "node:child_process";
@@ -31,7 +31,7 @@ const ARGS = ["--groups", "2"];
 
 const [commit = "", levelText = "", prefix = `level-${levelText}`] = process.argv.slice(2);
 const level = Number(levelText);
-if (commit === "" || !(level >= 2))
+if (commit === "" || !(level >= 8))
   throw new Error("usage: record-directories.ts COMMIT FEATURE-LEVEL [NAME]");
 const root = await releasedBuild(commit);
 // A released build has no `tsx`, so its nodes cannot run from the sources.
@@ -43,7 +43,7 @@ async function loadAndKill(ports: Ports, nodes: readonly Paxlock[]): Promise<rea
   await sleep(PAUSE_MS);
   const workers = ["a", "b", "c"].map(async (owner) => churn(await load.connect(), owner));
   await load.run("logged", level);
-  if (level >= 3) await beginMove(await load.connect(), "SLOTS", "0-8191", "TO", 2);
+  await beginMove(await load.connect(), "SLOTS", "0-8191", "TO", 2);
   await sleep(5);
   await Promise.all(nodes.map(async (node) => node.kill()));
   load.close();
@@ -51,13 +51,8 @@ async function loadAndKill(ports: Ports, nodes: readonly Paxlock[]): Promise<rea
   return load.queries;
 }
 
-/** Replays with the code of the commit. At feature levels 3 and 4 its own `replay` cannot list locks after a move. */
 async function replayOfCommit(directory: string): ReturnType<typeof replay> {
   const file = new URL("test/upgrade/replay.ts", root);
-  if (level === 3 || level === 4) {
-    // Use `replay.ts` from release 0.7.0, which still has the property names of feature levels 3 and 4.
-    writeFileSync(file, execFileSync("git", ["show", "114b7438:test/upgrade/replay.ts"]));
-  }
   return ((await import(file.href)) as { replay: typeof replay }).replay(directory);
 }
 
@@ -91,7 +86,7 @@ async function save(name: string, directory: string, queries: readonly Query[]):
       queries.length === 0
         ? []
         : await withPaxlock(restart, async ({ port }) => {
-            if (level >= 8) saveBackup(name, port);
+            saveBackup(name, port);
             return answers({ client: port, redlock }, queries);
           });
     const recording: Recording = { name, commit, groups, queries, replies };

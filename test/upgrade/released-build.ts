@@ -4,8 +4,6 @@ import { chmodSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } fro
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { promisify } from "node:util";
-import { present } from "../../src/base/assert.ts";
-import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { commitId } from "../support/checkout.ts";
 
 const run = promisify(execFile);
@@ -19,52 +17,26 @@ export interface ReleasedCommit {
   readonly featureLevel: number;
 }
 
-/** The last release without numbered requests, and with the first format of history events. */
+/** The last release with the first format of history events. */
 export const RELEASE_0_5: ReleasedCommit = {
   commit: "b19e4db9e9e18ef66e4b336f331b5c3e8c8683f4",
   version: "0.5.1",
   featureLevel: 8,
 };
 
-/** The last release whose links between agents and nodes have only revision 1. */
-export const RELEASE_0_12: ReleasedCommit = {
-  commit: "0f4655db4400d5f03fb35825f6aadca086555e31",
-  version: "0.12.0",
-  featureLevel: 15,
-};
-
-/** The last release whose links have revision 3. */
-export const RELEASE_0_13: ReleasedCommit = {
+/** The newest release that cannot run in a cluster with this build. */
+export const REJECTED_RELEASE: ReleasedCommit = {
   commit: "b4b2c1646de362e491e8f9bfe49c608b7d338700",
   version: "0.13.0",
   featureLevel: 16,
 };
 
-/** Rolling upgrades start from the last release of each feature level. An upgrade from an older one skips levels. */
-export const UPGRADED_RELEASES: readonly ReleasedCommit[] = [
-  { commit: "2a02a51201435c94a10eb27e55de747d94602e9a", version: "0.1.0", featureLevel: 4 },
-  { commit: "b6e5281f4d2d74e8a37bdee35a193302d92d891a", version: "0.2.0", featureLevel: 5 },
-  { commit: "a3e3d457b8252c50110e80e26e220e0fb12e141f", version: "0.3.0", featureLevel: 6 },
-  { commit: "5aff1c2d2afb2dccee300be3507a2f3d62a413b6", version: "0.4.0", featureLevel: 7 },
-  RELEASE_0_5,
-  { commit: "064a038b3dc500d9a47e3b7530a409122890ccae", version: "0.6.0", featureLevel: 9 },
-  { commit: "fd6d500bdef7caf784de1439901059008ef253b1", version: "0.7.3", featureLevel: 10 },
-  { commit: "375d7029cb765658f2d4acf4013009bfa0d9a3a6", version: "0.8.0", featureLevel: 11 },
-  { commit: "269f421131deaf53038bb8c138c62d1829a5e481", version: "0.9.0", featureLevel: 12 },
-  { commit: "b2a201a4a6308c1323faae1a807e92abfe944e7f", version: "0.10.1", featureLevel: 13 },
-  { commit: "76b174c93f0dc357c18fe875f9751b6ec5bc819c", version: "0.11.0", featureLevel: 14 },
-  RELEASE_0_12,
-  RELEASE_0_13,
-];
-
-/** The baseline of the cost benchmark. It may have the same feature level as this build. */
-export const LAST_RELEASE = present(UPGRADED_RELEASES.at(-1), "there is an earlier release");
-
-/** The rolling upgrades in CI start from this release, so that they raise the feature level. */
-export const PREVIOUS_LEVEL_RELEASE = present(
-  UPGRADED_RELEASES.findLast(({ featureLevel }) => featureLevel < FEATURE_LEVEL),
-  "a release has a lower feature level",
-);
+/** The start of a rolling upgrade, and the baseline of the cost benchmark. */
+export const LAST_RELEASE: ReleasedCommit = {
+  commit: "a9c9b34edbe32628ed7e296d978e1f76b426765a",
+  version: "0.14.0",
+  featureLevel: 17,
+};
 
 /** Why a commit cannot be built here, such as in a shallow clone; null if it can. */
 export function unavailable(commit: string): string | null {

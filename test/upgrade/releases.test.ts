@@ -3,10 +3,10 @@ import { readFileSync } from "node:fs";
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
 import { VERSION } from "../../src/config/version.ts";
-import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
+import { FEATURE_LEVEL, LEAST_FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { FOLDER_FORMAT } from "../../src/storage/format.ts";
 import { suite } from "../support/suite.ts";
-import { PREVIOUS_LEVEL_RELEASE } from "./released-build.ts";
+import { LAST_RELEASE } from "./released-build.ts";
 import { RELEASES } from "./releases.ts";
 
 const ADVICE = "raise the version in package.json and add a row to test/upgrade/releases.ts";
@@ -30,11 +30,11 @@ suite("upgrade/releases", (test) => {
     assert.ok(FEATURE_LEVEL >= previous.featureLevel, "a released feature level was removed");
   });
 
-  test("CI upgrades from a release of the previous feature level", () => {
-    assert.is(
-      PREVIOUS_LEVEL_RELEASE.featureLevel,
-      FEATURE_LEVEL - 1,
-      "add it to UPGRADED_RELEASES",
+  test("CI upgrades from the previous release, whose level is the lowest that peers may have", () => {
+    assert.equal(
+      [LAST_RELEASE.version, LAST_RELEASE.featureLevel, LEAST_FEATURE_LEVEL],
+      [previous.version, previous.featureLevel, previous.featureLevel],
+      "see the steps after a release in test/README.md",
     );
   });
 

@@ -1,19 +1,17 @@
 /** Replays the whole log of a data directory to get the state of each group. */
+import { replay as replayGroup } from "../../src/backup/replay.ts";
 import type { LogIndex } from "../../src/base/ids.ts";
-import type { AcceptedRecord } from "../../src/base/ports.ts";
-import { Prng } from "../../src/base/prng.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { REDIS_VERSION } from "../../src/commands/redis/redis-version.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import { guarded } from "../../src/machine/moves/guard.ts";
 import { createLuaEngine } from "../../src/machine/script/engine.ts";
+import { frozenMachines } from "../../src/node/load-frozen.ts";
 import { loadLua } from "../../src/node/load-lua.ts";
-import { recoverGroup } from "../../src/node/recovery.ts";
-import { isMembersValue } from "../../src/paxos/members.ts";
+import { newMachine } from "../../src/node/recovery.ts";
 import { HASHES } from "../../src/server/hashes.ts";
 import { openFolder } from "../../src/storage/folder.ts";
 import { scan } from "../../src/storage/recovery.ts";
-import { decodeEntry } from "../../src/wire/entry-codec.ts";
 
 export interface GroupState {
   readonly checkpoint: LogIndex;
@@ -28,30 +26,35 @@ export interface GroupState {
   readonly locks: Reply;
 }
 
-/** Applies every entry that the folder's log has, in order, as if all of them had been chosen. */
+/** Applies every entry that the folder's log has, in order, as if all of them had been chosen. An old state is migrated. */
 export async function replay(directory: string): Promise<readonly GroupState[]> {
   const scripts = createLuaEngine(await loadLua(), { hashes: HASHES, redisVersion: REDIS_VERSION });
   const nobody = { clusterId: "", nodeId: 1, groups: 1, createdBy: "", incarnation: "" };
   const folder = await openFolder({ directory, create: { ...nobody, initialMembers: "" } });
   try {
-    const { nodeId, groups } = folder.meta;
+    const { groups } = folder.meta;
     const { recovery } = scan(folder);
     // Groups that were added later also have a log.
     return Array.from({ length: Math.max(groups, recovery.groups) }, (_, id) => {
-      const { machine } = recoverGroup({
-        ...{ id, self: nodeId, recovery, random: new Prng(1) },
-        machine: { groups, scripts, commands: machineCommands },
-        initialMembers: [1, 2, 3].map((member) => ({ id: member, voter: true, address: "" })),
+      const head = recovery.checkpoint(id);
+      const checkpoint = head?.appliedIndex ?? 0;
+      const rows: { row: number; bytes: Uint8Array }[] = [];
+      recovery.rows(id, (row, bytes) => rows.push({ row, bytes: bytes.slice() }));
+      const log = new Map<LogIndex, Uint8Array>();
+      recovery.log(id, ({ index, value }) => log.set(index, value));
+      const { machine, omission } = replayGroup({
+        id,
+        stored:
+          head === null || checkpoint === 0
+            ? null
+            : { ...head, rows: rows.sort((a, b) => a.row - b.row) },
+        valueAt: (index) => log.get(index) ?? new Uint8Array(),
+        last: Math.max(checkpoint, ...log.keys()),
+        newFrozen: frozenMachines(groups),
+        newMachine: () => newMachine({ groups, scripts, commands: machineCommands }, id),
       });
-      const checkpoint = machine.appliedIndex;
-      const log = new Map<LogIndex, AcceptedRecord>();
-      recovery.log(id, (record) => log.set(record.index, record));
-      for (const { index, value } of [...log.values()].sort((a, b) => a.index - b.index)) {
-        if (index <= checkpoint || value.length === 0 || isMembersValue(value)) continue;
-        const entry = decodeEntry(value);
-        if (entry === null) throw new Error(`log index ${index} of group ${id} is no entry`);
-        machine.apply(entry, index);
-      }
+      if (omission !== undefined)
+        throw new Error(`entries were left out: ${JSON.stringify(omission)}`);
       const clocks = { nowMs: machine.nowMs, wallMs: 0 };
       const everything = {
         cursor: 0,

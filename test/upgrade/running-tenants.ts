@@ -5,15 +5,13 @@ import * as assert from "uvu/assert";
 import { withAgents } from "../support/agent-process.ts";
 import { taken } from "../support/moves.ts";
 import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
-import { runPaxlock } from "../support/paxlock-process.ts";
 import { until } from "../support/until.ts";
 
 const RELEASE = `if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call("del", KEYS[1]) end`;
 const LEASE_MS = 3_600_000;
 const PAUSE_MS = 50;
 
-/** The database that each tenant's clients ask for. ioredis continues after the refusal. */
-const DATABASES = { careful: 0, careless: 1 };
+const TENANT = "team";
 
 class Application {
   readonly redis: Redis;
@@ -21,13 +19,11 @@ class Application {
   rounds = 0;
   #isRunning = true;
 
-  constructor(port: number, tenant: keyof typeof DATABASES, key: string) {
-    this.redis = new Redis({ port, username: tenant, password: "pw", db: DATABASES[tenant] });
-    this.redis.on("close", () => this.problems.push(`${tenant} was disconnected`));
-    this.redis.on("error", ({ message }: Error) => {
-      if (message !== "ERR DB index is out of range") this.problems.push(message);
-    });
-    this.#run(key).catch((thrown: unknown) => this.problems.push(`${tenant}: ${String(thrown)}`));
+  constructor(port: number, key: string) {
+    this.redis = new Redis({ port, username: TENANT, password: "pw" });
+    this.redis.on("close", () => this.problems.push(`${key} was disconnected`));
+    this.redis.on("error", ({ message }: Error) => this.problems.push(message));
+    this.#run(key).catch((thrown: unknown) => this.problems.push(`${key}: ${String(thrown)}`));
   }
 
   stop(): void {
@@ -48,7 +44,7 @@ class Application {
 }
 
 /**
- * Runs `upgrade` while the tenants use one agent of the build in `root`, and one of this build. Each call of `grow`
+ * Runs `upgrade` while the applications use one agent of the build in `root`, and one of this build. Each call of `grow`
  * starts more applications, and checks that all of them work without an error.
  */
 export async function withRunningTenants(
@@ -57,17 +53,24 @@ export async function withRunningTenants(
   upgrade: (grow: () => Promise<void>) => Promise<void>,
 ): Promise<void> {
   const admin = await cluster.node(1).client();
-  for (const name of Object.keys(DATABASES)) {
-    await taken(admin, "TENANT", "SET", name, "LOCKS", 1_000, "BYTES", 10_000_000);
-    await taken(admin, "ACL", "SETUSER", name, "on", ">pw", "~*", "&*", "+@all", `tenant=${name}`);
-  }
+  await taken(admin, "TENANT", "SET", TENANT, "LOCKS", 1_000, "BYTES", 10_000_000);
+  await taken(
+    admin,
+    "ACL",
+    "SETUSER",
+    TENANT,
+    "on",
+    ">pw",
+    "~*",
+    "&*",
+    "+@all",
+    `tenant=${TENANT}`,
+  );
   const nodes = cluster.ids.map((id) => cluster.clientPort(id));
   await withAgents([{ nodes, root }, { nodes }], async (agents) => {
     const running: Application[] = [];
     const grow = async (): Promise<void> => {
-      for (const tenant of ["careful", "careless"] as const)
-        for (const { port } of agents)
-          running.push(new Application(port, tenant, `job:${running.length}`));
+      for (const { port } of agents) running.push(new Application(port, `job:${running.length}`));
       for (const application of running) {
         const { rounds, problems } = application;
         await until(
@@ -81,10 +84,6 @@ export async function withRunningTenants(
       await grow();
       await upgrade(grow);
       await grow();
-      for (const { redis } of running.slice(-agents.length))
-        assert.match(await redis.flushdb().catch(String), "remove the database number");
-      const { stdout } = await runPaxlock(["status", "--port", String(cluster.clientPort(1))]);
-      assert.equal(stdout.match(/(?<=tenant )\w+(?= has ignored a refused SELECT)/g), ["careless"]);
     } finally {
       for (const application of running) application.stop();
     }

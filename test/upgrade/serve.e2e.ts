@@ -1,6 +1,6 @@
 /**
- * Runs real nodes on data directories of earlier releases (see `old-folders.e2e.ts`). Locks keep their holders,
- * tokens keep increasing, and a cluster enables new features once all its nodes support them.
+ * Runs real nodes on data directories of earlier releases (see `old-folders.e2e.ts`). Locks keep their holders
+ * and waiters, and tokens keep increasing.
  */
 // runner: slow
 import { execFileSync } from "node:child_process";
@@ -10,6 +10,7 @@ import { fileURLToPath } from "node:url";
 import { gunzipSync } from "node:zlib";
 import * as assert from "uvu/assert";
 import type { MapReply } from "../../src/base/reply.ts";
+import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import {
   decodeFolderMeta,
   decodePeer,
@@ -17,23 +18,26 @@ import {
   encodePeer,
 } from "../../src/storage/format.ts";
 import { readLmdb } from "../../src/storage/lmdb-reader.ts";
-import { textOf } from "../support/moves.ts";
+import { taken } from "../support/moves.ts";
 import { withUnstartedCluster } from "../support/paxlock-cluster.ts";
 import { runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import type { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
-import { until } from "../support/until.ts";
+import { assertSuccessors } from "./checks.ts";
 import { answers } from "./feature-load.ts";
+import { untilLevel } from "./levels.ts";
+import { reportLocks } from "./lock-report.ts";
 import { recordings } from "./recordings.ts";
+import type { GroupState } from "./replay.ts";
 
 const FOLDERS = fileURLToPath(new URL("folders/", import.meta.url));
 
 /** Shorter leases could expire before the test checks them. */
 const LEASE_MS_MIN = 300_000;
-/** This lock was taken with BIND, and its connection does not come back. */
-const BOUND = "bound";
+/** Locks that end with a connection that does not come back, or that pass to a waiter meanwhile. */
+const TRANSIENT = /bound$|^churn:/;
 
 interface Lock {
   readonly key: string;
@@ -47,7 +51,7 @@ interface Lock {
 /** Lists each lock's holders and tokens, sorted by key. */
 function holders(locks: readonly Lock[]): string[] {
   const lasting = locks.flatMap(({ key, holders: all }) =>
-    (key === BOUND ? [] : all)
+    (TRANSIENT.test(key) ? [] : all)
       .filter(({ "remaining-ms": leaseMs }) => leaseMs === -1 || leaseMs > LEASE_MS_MIN)
       .map(({ owner, token }) => `${key} ${owner} ${token}`),
   );
@@ -56,11 +60,15 @@ function holders(locks: readonly Lock[]): string[] {
 
 /** Returns the holders that the old release found in the data directory. */
 function expectedHolders(name: string): string[] {
-  const text = gunzipSync(readFileSync(join(FOLDERS, "expected.json.gz"))).toString("utf8");
-  const folders = JSON.parse(text, (_, value: MapReply | null) =>
+  const recorded = gunzipSync(readFileSync(join(FOLDERS, "expected.json.gz"))).toString("utf8");
+  return holdersIn((JSON.parse(recorded) as Record<string, readonly GroupState[]>)[name] ?? []);
+}
+
+function holdersIn(states: readonly GroupState[]): string[] {
+  const groups = JSON.parse(JSON.stringify(states), (_, value: MapReply | null) =>
     value?.kind === "map" ? Object.fromEntries(value.entries) : value,
-  ) as Readonly<Record<string, readonly { readonly locks: readonly [number, readonly Lock[]] }[]>>;
-  return holders((folders[name] ?? []).flatMap(({ locks }) => locks[1]));
+  ) as readonly { readonly locks: readonly [number, readonly Lock[]] }[];
+  return holders(groups.flatMap(({ locks }) => locks[1]));
 }
 
 async function foundHolders(client: RespClient): Promise<string[]> {
@@ -68,7 +76,7 @@ async function foundHolders(client: RespClient): Promise<string[]> {
   const found: Lock[] = [];
   let cursor = "0";
   do {
-    const reply = await client.call("LOCK.LIST", "CURSOR", cursor, "COUNT", 1_000);
+    const reply = await taken(client, "LOCK.LIST", "CURSOR", cursor, "COUNT", 1_000);
     const text = JSON.stringify(reply, (_, value: unknown) =>
       value instanceof Map ? Object.fromEntries(value) : value,
     );
@@ -114,61 +122,58 @@ function becomeNode(directory: string, nodeId: number, initialMembers: string): 
   writeFileSync(path, file);
 }
 
-/** Repeats a command until its reply is acceptable, to wait for an election or a feature level change. */
-async function untilReply(
-  client: RespClient,
-  ask: readonly string[],
-  wanted: RegExp,
-): Promise<void> {
-  let text = "";
-  await until(
-    () => `${ask.join(" ")}: ${text}`,
-    async () => wanted.test((text = textOf(await client.call(...ask)))),
-    30_000,
-  );
-}
-
 function tokenIn(reply: string): bigint {
   return BigInt(reply.slice(reply.lastIndexOf(" ") + 1));
 }
 
-/** A command that needs feature level 2. */
-const DRAW = ["EVAL", "return redis.call('SPOP', KEYS[1])", "1", "none"] as const;
-
 suite(
   "upgrade/serve",
   (test) => {
-    test("a node goes on with the locks and tokens of an older release", async () => {
-      await withTemporaryDirectory(async (scratch) => {
-        const directory = join(scratch, "data");
-        unpack("alone-stopped", scratch, directory);
-        await withPaxlock({ directory }, async (paxlock) => {
-          const client = await paxlock.client();
-          const held = expectedHolders("alone-stopped");
-          assert.equal(await foundHolders(client), held);
+    for (const name of ["alone-stopped", "alone-killed", "level-1-killed"])
+      test(`a node on ${name} goes on with its locks and tokens`, async () => {
+        await withTemporaryDirectory(async (scratch) => {
+          const directory = join(scratch, "data");
+          unpack(name, scratch, directory);
+          await withPaxlock({ directory }, async (paxlock) => {
+            const client = await paxlock.client();
+            const held = expectedHolders(name);
+            assert.equal(await foundHolders(client), held);
 
-          assert.is(await client.call("LOCK.RELEASE", "plain", "me"), 1);
-          const grant = await client.call("LOCK.ACQUIRE", "plain", "other", 60_000);
-          const token = Number(Array.isArray(grant) ? grant[0] : 0);
-          assert.ok(
-            held.every((line) => token > Number(line.split(" ")[2])),
-            `token ${token}`,
-          );
+            const plain = await paxlock.client();
+            const lasting = (await reportLocks(plain)).filter(
+              ({ key, waiters }) =>
+                waiters.length === 0 && held.some((line) => line.startsWith(`${key} `)),
+            );
+            assert.ok(lasting.length > 0);
+            await assertSuccessors(plain, lasting);
+          });
         });
       });
-    });
 
-    for (const { name, queries, replies } of recordings().filter(
+    for (const { name, groups, queries, replies } of recordings().filter(
       (each) => each.queries.length > 0,
     )) {
-      test(`a node on ${name} gives the replies of the build that wrote the directory`, async () => {
+      test(`a node on ${name} has the locks and replies of the build that wrote the directory`, async () => {
         await withTemporaryDirectory(async (scratch) => {
           const directory = join(scratch, "data");
           unpack(name, scratch, directory);
           const redlock = await freePort();
           const args = ["--redlock-port", String(redlock)];
-          await withPaxlock({ directory, args }, async ({ port }) => {
-            assert.equal(await answers({ client: port, redlock }, queries), replies);
+          await withPaxlock({ directory, args }, async (node) => {
+            assert.equal(await answers({ client: node.port, redlock }, queries), replies);
+            // The recording lacks the locks that a move had in transit.
+            const found = await foundHolders(await node.client());
+            assert.equal(
+              holdersIn(groups).filter((line) => !found.includes(line)),
+              [],
+            );
+            const queued = (await reportLocks(await node.client())).filter(({ waiters }) =>
+              waiters.includes("ticket"),
+            );
+            assert.equal(
+              queued.map(({ key }) => key),
+              ["logged:lock", "stored:lock"],
+            );
           });
         });
       });
@@ -192,7 +197,7 @@ suite(
       });
     }
 
-    test("a cluster keeps the locks of an older release, and has new commands once all of its nodes run", async () => {
+    test("a cluster keeps the locks of an older release, and reaches the newest level once all of its nodes run", async () => {
       await withUnstartedCluster(
         { args: ["--cluster-id", "upgrade"] },
         async (cluster, scratch) => {
@@ -202,12 +207,11 @@ suite(
           }
           await cluster.start([1, 2]);
           const client = await cluster.node(1).client();
-          await untilReply(client, DRAW, /Unknown Redis command/);
           assert.equal(await foundHolders(client), expectedHolders("member-killed"));
 
           await cluster.start([3]);
 
-          await untilReply(client, DRAW, /^null$/);
+          await untilLevel(cluster, FEATURE_LEVEL);
           assert.equal(await foundHolders(client), expectedHolders("member-killed"));
         },
       );

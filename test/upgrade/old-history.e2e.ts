@@ -1,9 +1,8 @@
-/** The client and the lock history work with a real build of version 0.5.1. */
+/** The lock history that a real build of version 0.5.1 has stored or buffered survives an upgrade. */
 // runner: release
 // runner: online (installs the packages of an earlier release)
 import { join } from "node:path";
 import * as assert from "uvu/assert";
-import { exerciseUnnumbered } from "../client/unnumbered-requests.ts";
 import { DRAINED, found, untilInfo, use } from "../history/node-history.ts";
 import { withPaxlock } from "../support/paxlock-process.ts";
 import { withPostgres } from "../support/postgres.ts";
@@ -11,12 +10,8 @@ import { suite } from "../support/suite.ts";
 import { RELEASE_0_5, releasedBuild, unavailable } from "./released-build.ts";
 
 suite(
-  "upgrade/release 0.5",
+  "upgrade/old-history",
   (test) => {
-    test("every kind of client request works with version 0.5.1", async () => {
-      await withPaxlock({ root: await releasedBuild(RELEASE_0_5.commit) }, exerciseUnnumbered);
-    });
-
     test("the history of version 0.5.1 is still found, and its buffered events are delivered", async () => {
       const root = await releasedBuild(RELEASE_0_5.commit);
       const keys = ["job", "\\long".repeat(1_000)];
