@@ -13,7 +13,7 @@ import { output } from "../sdk/projects.ts";
 import { paxlockCommand } from "../support/paxlock-process.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
-import { RELEASE_0_13, releasedBuild } from "../upgrade/released-build.ts";
+import { LAST_RELEASE, releasedBuild } from "../upgrade/released-build.ts";
 import { withSystemdHosts, type SystemdHost } from "./systemd-host.ts";
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
@@ -22,13 +22,12 @@ const NEXT = { version: "99.0.0", level: FEATURE_LEVEL + 1 };
 const HOLD = printed("upgrading.md", /paxlock call PAXOS.UPGRADE HOLD$/m).join("");
 const ON_EACH_MACHINE = printed("upgrading.md", /(?<=^ *sudo )(dpkg|paxlock) .*/gm);
 const CONFIRM = printed("upgrading.md", /paxlock call PAXOS.UPGRADE CONFIRM$/m).join("");
-const OPTION = printed("upgrading.md", /(?<=`)hold-feature-level \d+(?=`)/).join("");
 
 /** Writes `next.deb`, a release with one more feature level. */
 const BUILD_NEXT = `mv paxlock_*.deb current.deb
 dpkg-deb --raw-extract current.deb next
 tree=next/usr/lib/paxlock/package
-grep -rl 'levelHold: ' $tree/dist | xargs sed -i 's/levelHold: /next: ${NEXT.level}, &/'
+grep -rl 'FEATURES = {' $tree/dist | xargs sed -i 's/FEATURES = {/& next: ${NEXT.level},/'
 sed -i /ersion/s/${VERSION}/${NEXT.version}/ next/DEBIAN/control $tree/package.json
 dpkg-deb -Znone --build next`;
 
@@ -70,7 +69,7 @@ async function fails(host: SystemdHost, script: string, message: string): Promis
   assert.match(shell.stdout + shell.stderr, message, shell.describe());
 }
 
-/** Installs 0.13.0 where npm would, and starts the application. */
+/** Installs the previous release where npm would, and starts the application. */
 async function startOldCluster(site: Site): Promise<void> {
   for (const host of site.hosts) {
     await host.run(`printf '#!/bin/sh\\nexec /opt/node /opt/old/dist/cli/main.js "$@"\\n' >/usr/local/bin/paxlock
@@ -82,7 +81,7 @@ chmod 755 /usr/local/bin/paxlock`);
       host.run(`sh /shared/node-${index + 1}/install.sh --bootstrap`),
     ),
   );
-  await site.admin(`until paxlock status | grep -q 'in use: ${RELEASE_0_13.featureLevel}'; do sleep 1; done
+  await site.admin(`until paxlock status | grep -q 'in use: ${LAST_RELEASE.featureLevel}'; do sleep 1; done
 paxlock app create billing --agent-port 6300
 sh app-billing/install.sh
 redis-cli -p 6300 SET job first NX
@@ -90,9 +89,7 @@ systemd-run --unit application sh -c 'redis-cli -p 6300 -r -1 -i 0.02 INCR count
 }
 
 async function upgradeFromOldRelease(site: Site): Promise<void> {
-  const hold = `${HOLD} --config /shared/admin/paxlock.conf`;
-  await fails(site.host(1), hold, "ERR PAXOS.UPGRADE takes the argument CONFIRM");
-  await site.admin(`echo '${OPTION}' >>node-1/node.conf; sh node-1/install.sh`);
+  assert.is(await site.admin(HOLD), `${LAST_RELEASE.featureLevel}`);
   for (const [index, host] of site.hosts.entries()) {
     assert.match(
       await host.run("dpkg -i /shared/current.deb 2>&1"),
@@ -100,13 +97,10 @@ async function upgradeFromOldRelease(site: Site): Promise<void> {
     );
     const restart = "rm /usr/local/bin/paxlock; paxlock restart";
     assert.match(await host.run(restart), `Node ${index + 1} runs release ${VERSION},`);
-    await fails(host, `${HOLD} --config /etc/paxlock/node.conf`, "the command has no effect");
   }
-  await site.assertLevel(RELEASE_0_13.featureLevel);
+  await site.assertLevel(LAST_RELEASE.featureLevel);
   await site.admin(CONFIRM);
   await site.assertLevel(FEATURE_LEVEL);
-  // The option would otherwise hold the next upgrade too.
-  await site.admin(`sed -i '/${OPTION}/d' node-1/node.conf; sh node-1/install.sh`);
 }
 
 async function upgradeToNextRelease(site: Site): Promise<void> {
@@ -161,7 +155,7 @@ suite(
         const args = ["--import", "tsx", ...pack, "--out", shared];
         await output({ command: process.execPath, args, cwd: root });
         await output({ command: "sh", args: ["-ec", BUILD_NEXT], cwd: shared });
-        const mounts = { "/opt/old": fileURLToPath(await releasedBuild(RELEASE_0_13.commit)) };
+        const mounts = { "/opt/old": fileURLToPath(await releasedBuild(LAST_RELEASE.commit)) };
         await withSystemdHosts({ count: 3, mounts, shared }, async (hosts) => {
           const site = new Site(hosts);
           await startOldCluster(site);

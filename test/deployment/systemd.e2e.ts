@@ -4,12 +4,9 @@
 import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
 import { suite } from "../support/suite.ts";
-import { releasedBuild } from "../upgrade/released-build.ts";
+import { LAST_RELEASE, releasedBuild } from "../upgrade/released-build.ts";
 import { block } from "./site.ts";
 import { withSystemdHost, type SystemdHost } from "./systemd-host.ts";
-
-/** Release 0.12.0, the last one without a socket unit. */
-const OLD_COMMIT = "0f4655db4400d5f03fb35825f6aadca086555e31";
 
 const ADMIN = "--config admin/paxlock.conf";
 const AGENT = "paxlock-agent-billing";
@@ -64,12 +61,10 @@ async function upgradeOldAgent(host: SystemdHost): Promise<void> {
   await useRelease(host, "old");
   await host.run(`paxlock app create billing ${ADMIN}
 systemctl stop redis-server
-ln -s /opt/node /usr/bin/node; sh app-billing/install.sh; rm /usr/bin/node
-redis-cli SET job first NX
-/opt/node /opt/new/dist/cli/main.js app create billing ${ADMIN}`);
-  await fails(host, "sh app-billing/install.sh", "upgrade paxlock");
+sh app-billing/install.sh
+redis-cli SET job first NX`);
   await useRelease(host, "new");
-  await host.run("sh app-billing/install.sh");
+  await host.run(`systemctl restart ${AGENT}`);
   await assertLockIsHeld(host);
   const pid = await host.run(`systemctl show -p MainPID ${AGENT}`);
   await host.run("sh app-billing/install.sh");
@@ -159,7 +154,7 @@ suite(
     test("an agent keeps its port through an upgrade, a reboot with Redis enabled, restarts, broken files and a freeze", async () => {
       const mounts = {
         "/opt/new": fileURLToPath(new URL("../../", import.meta.url)),
-        "/opt/old": fileURLToPath(await releasedBuild(OLD_COMMIT)),
+        "/opt/old": fileURLToPath(await releasedBuild(LAST_RELEASE.commit)),
       };
       await withSystemdHost(mounts, async (host) => {
         await installNode(host);

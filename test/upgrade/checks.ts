@@ -1,4 +1,5 @@
 /** What must hold for a cluster after any upgrade. */
+import { isDeepStrictEqual } from "node:util";
 import * as assert from "uvu/assert";
 import { taken, textOf } from "../support/moves.ts";
 import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
@@ -7,6 +8,9 @@ import type { RespClient } from "../support/resp-client.ts";
 import { until } from "../support/until.ts";
 import type { ReportedLock } from "./lock-report.ts";
 import { reportLocks } from "./lock-report.ts";
+
+/** Hashes with a TTL are listed as locks from level 7 on, and Redlock votes from level 17 on. */
+const ADOPTED = /:(hash|vote)$/;
 
 export async function assertEqualReplicas(cluster: PaxlockCluster): Promise<void> {
   const port = String(cluster.clientPort(1));
@@ -24,9 +28,10 @@ export async function assertLocks(
     locks.flatMap((lock) => lock.waiters).length;
   let found: readonly ReportedLock[] = [];
   await until(
-    () => `the old sessions end: ${JSON.stringify(found)}`,
+    () =>
+      `the old sessions end: ${JSON.stringify(found.filter((lock) => !expected.some((one) => isDeepStrictEqual(one, lock))))}`,
     async () => {
-      found = await reportLocks(client);
+      found = (await reportLocks(client)).filter(({ key }) => keys.has(key) || !ADOPTED.test(key));
       return found.every(({ key }) => keys.has(key)) && waiters(found) <= waiters(expected);
     },
   );

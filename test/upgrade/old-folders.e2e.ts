@@ -1,5 +1,6 @@
 /**
- * Data directories of older releases must have the same contents, and replay to the same state, as in those releases.
+ * Data directories of older releases must replay to the same locks as in those releases. The migration changes the
+ * digest, so only that of a newer state is compared.
  *
  * `folders` has three directories from commit 7fc2ca5, the last release without feature levels: one after a
  * clean shutdown, one of a single node killed under load, and one of a three-node cluster killed under load.
@@ -21,6 +22,8 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { gunzipSync } from "node:zlib";
 import * as assert from "uvu/assert";
+import type { MapReply } from "../../src/base/reply.ts";
+import { REPLAY_FLOOR } from "../../src/machine/frozen-machine.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import { recordings } from "./recordings.ts";
@@ -36,15 +39,41 @@ const expected = {
   ...Object.fromEntries(recordings().map(({ name, groups }) => [name, groups])),
 };
 
+/** The fields of a lock that every release reports. */
+const LOCK_FIELDS = [
+  "key",
+  "mode",
+  "limit",
+  "holders",
+  "waiters",
+  "owner",
+  "token",
+  "holds",
+  "permits",
+  "remaining-ms",
+];
+
+function contentsOf({ digest: _, locks, ...counts }: GroupState): unknown {
+  const plain: unknown = JSON.parse(JSON.stringify(locks), (_key, value: MapReply | null) =>
+    value?.kind === "map" ? Object.fromEntries(value.entries) : value,
+  );
+  const [, listed] = plain as [number, unknown[]];
+  return { ...counts, locks: listed.map((lock) => JSON.stringify(lock, LOCK_FIELDS)).sort() };
+}
+
+const digestOf = ({ digest }: GroupState): string => digest;
+const levelOf = (name: string): number => Number(/^level-(\d+)/.exec(name)?.[1] ?? 0);
+
 suite("upgrade/old-folders", (test) => {
   for (const [name, states] of Object.entries(expected)) {
-    test(`the directory ${name} replays to its recorded locks and digest`, async () => {
+    test(`the directory ${name} replays to its recorded locks`, async () => {
       await withTemporaryDirectory(async (directory) => {
         execFileSync("tar", ["-xzf", join(FOLDERS, `${name}.tar.gz`), "-C", directory]);
 
         const found = await replay(join(directory, name));
 
-        assert.equal(JSON.parse(JSON.stringify(found)), states);
+        assert.equal(found.map(contentsOf), states.map(contentsOf));
+        if (levelOf(name) >= REPLAY_FLOOR) assert.equal(found.map(digestOf), states.map(digestOf));
       });
     });
   }

@@ -106,8 +106,8 @@ suite(
       const root = await releasedBuild(LAST_RELEASE.commit);
       await withUnstartedCluster({ root, args: ARGS }, async (cluster) => {
         await cluster.start([1, 2]);
-        await untilLevel(cluster, 9);
         await takeLocks(cluster, 1, "before");
+        assert.ok(Math.max(...(await levelsOf(cluster))) < LEAST_FEATURE_LEVEL);
 
         await cluster.node(1).restart(CHECKOUT);
         const locks = await takeLocks(cluster, 2, "meanwhile");
