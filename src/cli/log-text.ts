@@ -5,7 +5,7 @@ import { describeClient } from "../base/client-identity.ts";
 import type { GroupId, LogIndex } from "../base/ids.ts";
 import type { AcceptedRecord, Recovery } from "../base/ports.ts";
 import type { OperationOrigin, Proposal } from "../machine/entry.ts";
-import { upgrade } from "../machine/legacy/json-commands.ts";
+import { upgrade } from "../machine/old-data/json-commands.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { Fields } from "../machine/operations/fields.ts";
 import { definitionOf } from "../machine/operations/table.ts";

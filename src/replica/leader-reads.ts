@@ -16,7 +16,7 @@ import type { PeerContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
 import type { ReplySink } from "../group/request.ts";
 import { isOriginSink } from "../group/request.ts";
-import { upgrade } from "../machine/legacy/json-commands.ts";
+import { upgrade } from "../machine/old-data/json-commands.ts";
 import { withPreviousVersion } from "../machine/locks/lock-view.ts";
 import type { PlacedRead } from "../machine/machine.ts";
 import type { Operation } from "../machine/operation.ts";

@@ -84,9 +84,18 @@ suite("commands/option quotas", (test) => {
   });
 
   test("an upgrade shows a tenant's options, but enforces them only once its quota changes", () => {
-    const node = upgraded(new Cluster(), { level: 15 }, (old) =>
-      leaveOptions(old, old.tenant("app", "LOCKS 3")),
-    );
+    const node = upgraded(new Cluster(), { level: 15 }, (old) => {
+      for (const step of ["note locks 3 groups 1", "open"])
+        old.apply({
+          kind: "command",
+          db: 0,
+          args: `tenant set app ${step}`.split(" "),
+          keys: [],
+          write: true,
+        });
+      old.run("ACL SETUSER app-user on >x ~* &* +@all tenant=app");
+      leaveOptions(old, old.login("app-user"));
+    });
     const app = node.login("app-user");
 
     node.run("TENANT SET app LOCKS 3 RATE 1000");

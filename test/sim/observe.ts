@@ -9,7 +9,7 @@ import type { Entry } from "../../src/machine/entry.ts";
 import { NO_ORIGINS } from "../../src/machine/entry.ts";
 import type { EventDemand, EventKind, GroupEvent } from "../../src/machine/events.ts";
 import { demandFor, EVENT_KINDS } from "../../src/machine/events.ts";
-import { upgrade } from "../../src/machine/legacy/json-commands.ts";
+import { upgrade } from "../../src/machine/old-data/json-commands.ts";
 import type { BuiltEvents } from "./checkers/checker.ts";
 import type { LockOutcome } from "../support/events.ts";
 import { Machine } from "../../src/machine/machine.ts";

@@ -6,20 +6,22 @@ import { fileURLToPath } from "node:url";
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
+import { machineCommands } from "../../src/commands/machine-commands.ts";
 import type { MapChange } from "../../src/machine/cluster-map.ts";
-import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
-import { downgrade, upgrade } from "../../src/machine/legacy/json-commands.ts";
+import { upgrade } from "../../src/machine/old-data/json-commands.ts";
+import { REPLAY_FLOOR } from "../../src/machine/frozen-machine.ts";
 import type { Machine } from "../../src/machine/machine.ts";
 import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
-import { isWrite, levelOf, needsGuard } from "../../src/machine/operations/table.ts";
+import { isWrite, needsGuard } from "../../src/machine/operations/table.ts";
 import type { MoveStep } from "../../src/machine/moves/move-steps.ts";
 import type { PacketRow } from "../../src/machine/moves/packet.ts";
 import { decodePacket } from "../../src/machine/moves/packet.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { decodeEntry, encodeEntry } from "../../src/wire/entry-codec.ts";
-import { localEntry, newMachine } from "../machine/machine-fixture.ts";
+import { FrozenRig } from "../machine/frozen-rig.ts";
+import { Disk, localEntry, newMachine } from "../machine/machine-fixture.ts";
+import { newEngine } from "../script/script-fixture.ts";
 import { suite } from "../support/suite.ts";
-import type { Test } from "../support/suite.ts";
 import { kinds, operationOf as anyOperationOf } from "../wire/samples.ts";
 import type { Scenario } from "./hidden-commands.ts";
 import { SCENARIOS } from "./hidden-commands.ts";
@@ -38,19 +40,19 @@ const JSON_WRITERS = [
   ...["counter-mark", "records"].map((name) => `machine/abandon/${name}.ts`),
   ...["outbox", "settings"].map((name) => `machine/history/${name}.ts`),
   "machine/keyspace/tenant-quotas.ts",
-  ...["json-commands", "pop-arguments"].map((name) => `machine/legacy/${name}.ts`),
+
   "machine/locks/pops/elements.ts",
   "machine/member-directories.ts",
   ...["map-operations", "ownership", "packet"].map((name) => `machine/moves/${name}.ts`),
+  "machine/old-data/pop-arguments.ts",
   ...["horizons", "moved-receipts"].map((name) => `machine/receipts/${name}.ts`),
   ...["restore-state", "steps"].map((name) => `machine/restore/${name}.ts`),
   ...["seed", "steps"].map((name) => `machine/split/${name}.ts`),
+  "machine/watch/arrivals.ts",
 ];
 
-const BINARY_LEVEL = FEATURES.binaryInternalOperations;
-
-function fileOf({ name, level }: Scenario): string {
-  return `${level < BINARY_LEVEL ? "hidden-v1" : "hidden-v2"}/${name}.json`;
+function fileOf({ name }: Scenario): string {
+  return `hidden-v3/${name}.json`;
 }
 
 function record({ level, run }: Scenario): readonly Step[] {
@@ -85,16 +87,29 @@ function expectResult(machine: Machine, step: Step): void {
   assert.equal([known, digest], [recorded, step.digest], step.title);
 }
 
-/** The operations in the golden files of one encoding, as they are logged. */
-function pinned(encoding: "json" | "binary"): readonly Operation[] {
-  return SCENARIOS.filter(({ level }) => level < BINARY_LEVEL === (encoding === "json"))
-    .flatMap(goldenSteps)
-    .map(operationOf);
+function operations(): readonly Operation[] {
+  return SCENARIOS.flatMap(goldenSteps).map(operationOf);
 }
 
-function typed(operation: Operation): Operation {
-  return upgrade(operation, FEATURE_LEVEL);
+/** Returns the transcripts of a directory that was recorded below feature level 17. */
+function oldTranscripts(directory: "hidden-v1" | "hidden-v2"): Step[][] {
+  return readdirSync(join(GOLDEN, directory)).map(
+    (file) => JSON.parse(readFileSync(join(GOLDEN, directory, file), "utf8")) as Step[],
+  );
 }
+
+/** The internal operations that have a JSON form. */
+const WITH_JSON_FORM: readonly Operation["kind"][] = [
+  ...(["element-pop", "element-put-back", "guard", "lock-give-up", "lock-requests"] as const),
+  ...([
+    "lock-session-clear",
+    "lock-ticket-slot",
+    "map-change",
+    "map-read",
+    "move-step",
+    "script-exists",
+  ] as const),
+];
 
 function distinct(values: readonly string[]): string[] {
   return [...new Set(values)].sort();
@@ -111,13 +126,6 @@ function machineSources(): readonly { readonly path: string; readonly text: stri
 function kindsWhere(has: (operation: Operation) => boolean): Operation["kind"][] {
   return kinds.filter((kind) => fc.sample(anyOperationOf(kind), 1).some(has));
 }
-
-const INTERNAL = kindsWhere((operation) => levelOf(operation) === BINARY_LEVEL);
-
-/** Nodes send these only once all of them support the binary encoding. */
-const BINARY_ONLY: readonly Operation["kind"][] = ["placement-change", "cluster-nodes"];
-
-const WITH_JSON_FORM = INTERNAL.filter((kind) => !BINARY_ONLY.includes(kind));
 
 suite("upgrade/hidden-commands", (test) => {
   for (const scenario of SCENARIOS) {
@@ -147,36 +155,15 @@ suite("upgrade/hidden-commands", (test) => {
   });
 
   test("every golden file has a scenario", () => {
-    const files = ["hidden-v1", "hidden-v2"].flatMap((directory) =>
-      readdirSync(join(GOLDEN, directory)).map((file) => `${directory}/${file}`),
-    );
+    const files = readdirSync(join(GOLDEN, "hidden-v3")).map((file) => `hidden-v3/${file}`);
 
     assert.equal(files.sort(), SCENARIOS.map(fileOf).sort());
-  });
-
-  test("below feature level 6 no entry has a binary internal operation, and from level 6 none has a JSON one", () => {
-    assert.ok(pinned("json").every((operation) => levelOf(operation) < BINARY_LEVEL));
-    for (const operation of pinned("binary")) assert.is(typed(operation), operation);
-  });
-
-  test("the JSON form of an operation converts back to the same operation, also in a transaction", () => {
-    fc.assert(
-      fc.property(fc.oneof(...WITH_JSON_FORM.map(anyOperationOf)), (operation) => {
-        const transaction = { kind: "transaction", watched: [], operations: [operation] } as const;
-        for (const original of [operation, transaction]) {
-          const old = downgrade(original, BINARY_LEVEL - 1);
-          assert.ok(levelOf(old) < BINARY_LEVEL);
-          assert.equal([typed(old), isWrite(old)], [original, isWrite(original)]);
-          assert.is(downgrade(original, BINARY_LEVEL), original);
-        }
-      }),
-    );
   });
 
   test("a leader and a follower store the same map, whatever the order of a member's properties", () => {
     const members = [{ voter: true, id: 1, address: "a:1" }];
     const operation = changeMapOperation({ kind: "found", groups: 2, members });
-    const entry = localEntry({ level: BINARY_LEVEL, nowMs: 1, wallMs: 1, operations: [operation] });
+    const entry = localEntry({ nowMs: 1, wallMs: 1, operations: [operation] });
     const [leader, follower] = [newMachine(), newMachine()];
 
     leader.apply(entry, 1);
@@ -185,43 +172,73 @@ suite("upgrade/hidden-commands", (test) => {
     assert.is(leader.digest(), follower.digest());
   });
 
-  for (const encoding of ["json", "binary"] as const) pinsEverything(test, encoding);
-});
+  test("the rows that older feature levels have stored can be restored", () => {
+    for (const steps of [...oldTranscripts("hidden-v1"), ...oldTranscripts("hidden-v2")]) {
+      for (const [index, step] of steps.entries())
+        assert.not.throws(() => restore(steps.slice(0, index + 1), step.group), step.title);
+    }
+  });
 
-function pinsEverything(test: Test, encoding: "json" | "binary"): void {
-  const operations = (): readonly Operation[] => pinned(encoding).map(typed);
+  test("JSON commands, which a restarted leader of 0.14.0 logs, have the same effect as in that release", async () => {
+    const parts = { groups: 1, scripts: await newEngine(), commands: machineCommands };
+    const found = new Set<Operation["kind"]>();
+    for (const steps of oldTranscripts("hidden-v1")) {
+      const groups = [0, 1].map((group) => {
+        const [frozen, live, disk] = [
+          new FrozenRig(group),
+          newMachine({ group, ...parts }),
+          new Disk(),
+        ];
+        const first = localEntry({ level: REPLAY_FLOOR, nowMs: 0, wallMs: 0, operations: [] });
+        frozen.apply(first);
+        live.apply(first, 1);
+        return { frozen, live, disk };
+      });
+      for (const step of steps) {
+        const { frozen, live, disk } = present(groups[step.group], "there are two groups");
+        const entry = present(decodeEntry(Buffer.from(step.entry, "hex")), "the entry is readable");
+        found.add(upgrade(operationOf(step)).kind);
+        if (!isWrite(operationOf(step))) continue;
+        frozen.apply(entry);
+        live.apply(entry, live.appliedIndex + 1);
+        disk.write(live, Infinity);
+        const expected = frozen.checkpoint();
+        assert.equal([disk.meta, disk.sorted()], [expected.meta, expected.sorted()], step.title);
+      }
+    }
 
-  test(`${encoding}: every internal operation appears in a golden file`, () => {
-    const found = operations().map(({ kind }) => kind);
-
-    assert.ok(INTERNAL.includes("guard") && INTERNAL.includes("element-put-back"));
     assert.equal(
-      (encoding === "json" ? WITH_JSON_FORM : INTERNAL).filter((kind) => !found.includes(kind)),
+      WITH_JSON_FORM.filter((kind) => !found.has(kind)),
       [],
-      ADVICE,
     );
   });
 
-  test(`${encoding}: every kind of operation that needs a slot ownership guard appears inside one in a golden file`, () => {
-    const inside = operations().flatMap((each) =>
-      each.kind === "guard" ? [each.operation.kind] : [],
-    );
-
-    // An operation of a later level has no JSON form.
-    const isEncodable = (operation: Operation): boolean =>
-      encoding === "binary" || levelOf(operation) <= BINARY_LEVEL;
+  test("every internal operation appears in a golden file", () => {
+    const found = operations().map(({ kind }): string => kind);
 
     assert.equal(
-      kindsWhere((operation) => needsGuard(operation) && isEncodable(operation)).filter(
-        (kind) => !inside.includes(kind),
+      [...WITH_JSON_FORM, "placement-change", "cluster-nodes"].filter(
+        (kind) => !found.includes(kind),
       ),
       [],
       ADVICE,
     );
   });
 
+  test("every kind of operation that needs a slot ownership guard appears inside one in a golden file", () => {
+    const inside = operations().flatMap((each) =>
+      each.kind === "guard" ? [each.operation.kind] : [],
+    );
+
+    assert.equal(
+      kindsWhere(needsGuard).filter((kind) => !inside.includes(kind)),
+      [],
+      ADVICE,
+    );
+  });
+
   // The type checker rejects these tables when a variant is added.
-  test(`${encoding}: every slot move step, kind of moved row and cluster map change appears in a golden file`, () => {
+  test("every slot move step, kind of moved row and cluster map change appears in a golden file", () => {
     const steps: Record<MoveStep["step"], 1> = {
       leave: 1,
       enter: 1,
@@ -255,13 +272,8 @@ function pinsEverything(test: Test, encoding: "json" | "binary"): void {
     );
 
     assert.equal(distinct(moves.map(({ step }) => step.step)), Object.keys(steps).sort(), ADVICE);
-    // The JSON encoding ended before collections had holders, requests had numbers and queues had places.
-    const rowKinds = Object.keys(rows).filter(
-      (kind) =>
-        encoding === "binary" ||
-        !["collection-lock", "sequence", "polling-waiter", "leased-hash"].includes(kind),
-    );
-    assert.equal(distinct(packed), rowKinds.sort(), ADVICE);
+
+    assert.equal(distinct(packed), Object.keys(rows).sort(), ADVICE);
     assert.equal(distinct(changed), Object.keys(changes).sort(), ADVICE);
   });
-}
+});

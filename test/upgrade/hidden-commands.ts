@@ -1,7 +1,6 @@
 /**
  * Scenarios for the internal operations, which nodes write to the log or forward to a leader, and which clients cannot
- * send. Below feature level 6 they are hidden commands that carry JSON, pinned in `test/golden/hidden-v1`. Their binary
- * encodings are pinned in `hidden-v2`.
+ * send. Their encodings and effects are pinned in `test/golden/hidden-v3`.
  *
  * A released scenario never changes. For a new command, variant or field, add a scenario at the new feature level and
  * record it with `REWRITE=1 node --import tsx test/upgrade/hidden-commands.test.ts`.
@@ -46,7 +45,7 @@ import type { Recorder } from "./transcript.ts";
 export interface Scenario {
   /** The name of the golden file, without `.json`. */
   readonly name: string;
-  /** The feature level of its entries. Files of level 4 were recorded with the code of commit 2a02a51. */
+  /** The feature level of its entries.  */
   readonly level: number;
   readonly run: (log: Recorder) => void;
 }
@@ -158,8 +157,8 @@ function elementsPutBack(log: Recorder): void {
   const takeAndReturn = (line: string, endsMs: number, group?: number): void => {
     const request = elementRequest(line);
     requests += 1;
-    // From feature level 5 the group stores each reply under its request number, which must therefore be unique.
-    const reply = log.run(elementOperation(request, asker(log.level < 5 ? 1 : requests)));
+    // The group stores each reply under its request number, which must therefore be unique.
+    const reply = log.run(elementOperation(request, asker(requests)));
     const timeOf = group === undefined ? undefined : { group, nowMs: 400 };
     log.run(present(putBackOperation(request, reply, endsMs, timeOf), "a pop can be undone"));
     log.command(`pttl ${request.keys[0]}`);
@@ -306,6 +305,8 @@ function ties(log: Recorder): void {
 }
 
 function mapChanges(log: Recorder): void {
+  // An empty write gives the group its feature level.
+  log.run({ kind: "delete", db: 0, keys: [] });
   const wish = { subject: "slots 0-99", slots: "0:0-99", counted: "0:0-49" };
   const members = [
     { id: 1, address: "10.0.0.1:16379", voter: true },
@@ -381,7 +382,6 @@ function movedVotes(log: Recorder): void {
   log.run(moveOperation({ step: "enter", from: 1, number: 1 }, packet));
 }
 
-/** A new group can receive fences before it has reached their feature level, so they have a JSON form too. */
 function fences(log: Recorder): void {
   const leave = { step: "leave", slots: slotOf("a").text, to: 1, move: 0, groups: 2 } as const;
   log.run(moveOperation({ step: "fence", move: 2 }));
@@ -613,55 +613,47 @@ function clusterNodes(log: Recorder): void {
   log.run({ kind: "cluster-nodes", asOf: 30, nodes: [1, 2, 3, 4, 5] });
 }
 
-const JSON_SCENARIOS: readonly Scenario[] = [
-  { name: "lock-element", level: 4, run: elementWaits },
-  { name: "lock-element-back", level: 4, run: elementsPutBack },
-  { name: "lock-giveup", level: 4, run: waitsGivenUp },
-  { name: "lock-requests", level: 4, run: requestLookups },
-  { name: "lock-ticket-slot", level: 4, run: ticketSlots },
-  { name: "script-known", level: 4, run: knownScripts },
-  { name: "slots-guard", level: 4, run: guards },
-  { name: "slots-move", level: 4, run: moves },
-  { name: "slots-move-tie", level: 4, run: ties },
-  { name: "cluster-map", level: 4, run: mapChanges },
-  { name: "users-and-tenants", level: 4, run: usersAndTenants },
-  { name: "lock-session-clear", level: 5, run: lostSessions },
-  { name: "cluster-map-memory", level: 5, run: memoryLimit },
-  { name: "slots-move-votes", level: 5, run: movedVotes },
-  { name: "slots-move-fence", level: 5, run: fences },
-];
-
-/** These scenarios use no operation or variant that the others lack. */
-const WITHOUT_NEW_ENCODINGS = ["users-and-tenants", "slots-move-tie", "slots-move-votes"];
-
 export const SCENARIOS: readonly Scenario[] = [
-  ...JSON_SCENARIOS,
-  { name: "collection-locks", level: 7, run: collectionLocks },
-  ...JSON_SCENARIOS.filter(({ name }) => !WITHOUT_NEW_ENCODINGS.includes(name)).map((scenario) => ({
-    ...scenario,
-    level: 6,
-  })),
-  { name: "placement", level: 6, run: placement },
-  { name: "cluster-nodes", level: 6, run: clusterNodes },
-  { name: "split", level: 7, run: split },
-  { name: "split-tls", level: 9, run: (log) => split(log, "split-start-tls") },
+  { name: "lock-element", level: 17, run: elementWaits },
+  { name: "lock-element-back", level: 17, run: elementsPutBack },
+  { name: "lock-giveup", level: 17, run: waitsGivenUp },
+  { name: "lock-requests", level: 17, run: requestLookups },
+  { name: "lock-ticket-slot", level: 17, run: ticketSlots },
+  { name: "script-known", level: 17, run: knownScripts },
+  { name: "slots-guard", level: 17, run: guards },
+  { name: "slots-move", level: 17, run: moves },
+  { name: "slots-move-tie", level: 17, run: ties },
+  { name: "cluster-map", level: 17, run: mapChanges },
+  { name: "users-and-tenants", level: 17, run: usersAndTenants },
+  { name: "lock-session-clear", level: 17, run: lostSessions },
+  { name: "cluster-map-memory", level: 17, run: memoryLimit },
+  { name: "slots-move-votes", level: 17, run: movedVotes },
+  { name: "slots-move-fence", level: 17, run: fences },
+
+  { name: "collection-locks", level: 17, run: collectionLocks },
+
+  { name: "placement", level: 17, run: placement },
+  { name: "cluster-nodes", level: 17, run: clusterNodes },
+  { name: "split", level: 17, run: split },
+  { name: "split-tls", level: 17, run: (log) => split(log, "split-start-tls") },
   { name: "split-identity", level: 17, run: splitWithIdentity },
-  { name: "history", level: 7, run: history },
-  { name: "history-losses", level: 10, run: historyLosses },
-  { name: "node-ids", level: 8, run: nodeIds },
-  { name: "member-directories", level: 9, run: memberDirectories },
-  { name: "backup", level: 8, run: backup },
-  { name: "tenant-usage", level: 16, run: tenantUsage },
-  { name: "recovery", level: 8, run: recovery },
-  { name: "guarded-restore", level: 9, run: guardedRestore },
-  { name: "abandon", level: 8, run: abandon },
-  { name: "longer-abandon-hold", level: 9, run: longerAbandonFreeze },
-  { name: "leader-preference", level: 8, run: leaderPreference },
-  { name: "numbered-requests", level: 9, run: numberedRequests },
-  { name: "places", level: 10, run: places },
-  { name: "replica-checks", level: 11, run: replicaChecks },
-  { name: "leased-hashes", level: 13, run: leasedHashes },
+  { name: "history", level: 17, run: history },
+  { name: "history-losses", level: 17, run: historyLosses },
+  { name: "node-ids", level: 17, run: nodeIds },
+  { name: "member-directories", level: 17, run: memberDirectories },
+  { name: "backup", level: 17, run: backup },
+  { name: "tenant-usage", level: 17, run: tenantUsage },
+  { name: "recovery", level: 17, run: recovery },
+  { name: "guarded-restore", level: 17, run: guardedRestore },
+  { name: "abandon", level: 17, run: abandon },
+  { name: "longer-abandon-hold", level: 17, run: longerAbandonFreeze },
+  { name: "leader-preference", level: 17, run: leaderPreference },
+  { name: "numbered-requests", level: 17, run: numberedRequests },
+  { name: "places", level: 17, run: places },
+  { name: "replica-checks", level: 17, run: replicaChecks },
+  { name: "leased-hashes", level: 17, run: leasedHashes },
   { name: "ended-streams", level: 17, run: endedStreams },
   { name: "first-vote", level: 17, run: firstVote },
   { name: "level-hold", level: 17, run: levelHold },
+  { name: "slots-move-arrivals", level: 18, run: moves },
 ];

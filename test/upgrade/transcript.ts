@@ -1,11 +1,10 @@
 /**
  * A transcript: the bytes of the entries that two groups received, what each entry returned, and the state rows that
- * it changed. `test/golden/hidden-v1` and `hidden-v2` have one for each internal operation.
+ * it changed. `test/golden/hidden-v3` has one for each internal operation.
  */
 import { present } from "../../src/base/assert.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import type { Plan } from "../../src/commands/plan.ts";
-import { downgrade } from "../../src/machine/legacy/json-commands.ts";
 import type { Machine } from "../../src/machine/machine.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { isWrite } from "../../src/machine/operations/table.ts";
@@ -101,8 +100,7 @@ export class Recorder {
     this.level = level;
   }
 
-  run(typed: Operation, group = 0): Reply {
-    const operation = downgrade(typed, this.level);
+  run(operation: Operation, group = 0): Reply {
     const machine = present(this.groups[group], "there are two groups");
     this.nowMs += 1;
     const clocks = { nowMs: this.nowMs + group * 500_000, wallMs: 1_700_000_000_000 + this.nowMs };

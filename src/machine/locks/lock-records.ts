@@ -96,7 +96,7 @@ export class Lock extends LockRecord implements ItemLock {
   suspendedSharedHold: Holder | null = null;
   /**
    * Extra records of existing holds: one per additional bound session ({@link Holder.isBinding}) and, in old
-   * logs, one per unconfirmed repeat request (`legacy/provisional-holds.ts`).
+   * logs, one per unconfirmed repeat request (`old-data/provisional-holds.ts`).
    */
   auxiliaryHolders: readonly Holder[] | null = null;
   /** The number of permits in use. */
@@ -153,7 +153,7 @@ export class Holder extends LockRecord {
   delayMs: Millis = 0;
   /** True if the hold was acquired with BIND. */
   bind = false;
-  /** Old logs only: true until the hold is confirmed, see `legacy/provisional-holds.ts`. */
+  /** Old logs only: true until the hold is confirmed, see `old-data/provisional-holds.ts`. */
   provisional = false;
   /** True if this record is one of {@link Lock.auxiliaryHolders}. */
   auxiliary = false;
@@ -218,7 +218,7 @@ export class Holder extends LockRecord {
 
 /** The fields of a lock request that are needed to grant it. A LOCK.ACQUIRE operation can be used directly. */
 export type Terms = Omit<Acquisition, "db" | "waitMs" | "limit" | "priority"> & {
-  /** Old logs only, see `legacy/provisional-holds.ts`. The default is false. */
+  /** Old logs only, see `old-data/provisional-holds.ts`. The default is false. */
   readonly provisional?: boolean;
   /** True for LOCK.ACQUIREALL. The default is false. */
   readonly all?: boolean;

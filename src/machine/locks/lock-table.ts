@@ -17,7 +17,7 @@ import { SortedList } from "../../base/sorted-list.ts";
 import type { Item } from "../keyspace/item.ts";
 import { KeyedRows } from "../keyspace/keyed-rows.ts";
 import { PerDatabase } from "../keyspace/per-database.ts";
-import { promoteSuccessor, successorOf } from "../legacy/provisional-holds.ts";
+import { promoteSuccessor, successorOf } from "../old-data/provisional-holds.ts";
 import type { RowLedger } from "../row-ledger.ts";
 import { NOT_STORED } from "../row-ledger.ts";
 import { findPlace, isFirst, isVacant } from "./polling/find-place.ts";

@@ -8,7 +8,7 @@ import type { Hash } from "../keyspace/hash.ts";
 import type { Item } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { isStrayString } from "../keyspace/port-exclusion.ts";
-import { confirmIfProvisional } from "../legacy/confirm.ts";
+import { confirmIfProvisional } from "../old-data/confirm.ts";
 import type { Operation, OperationOf } from "../operation.ts";
 import type { CollectionHold } from "./libraries/collection-hold.ts";
 import { holdsInOrder } from "./libraries/collection-hold.ts";

@@ -32,7 +32,7 @@ export interface WaitRecord {
   readonly deadlineMs: Millis;
   /** The group time at which the key of a popped element expires, or 0. */
   readonly endsMs: Millis;
-  /** For a pop that can be undone: its database, command and end of the key, with spaces between them.  A record that was stored below feature level 17 lacks it. */
+  /** For a pop that can be undone: its database, command and end of the key, with spaces between them. A record that was stored below feature level 17 lacks it. */
   readonly pop?: string;
 }
 
