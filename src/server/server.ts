@@ -1,19 +1,12 @@
-/** The RESP server: listens for clients, enforces connection limits and shuts down gracefully. */
-import { channel } from "node:diagnostics_channel";
-import { createServer } from "node:net";
-import type { AddressInfo, Server as NetServer, Socket } from "node:net";
-import { createServer as createTlsServer } from "node:tls";
+/** The RESP server, which owns the client connections from their admission until they close. */
+import type { AddressInfo, Socket } from "node:net";
 import { formatEndpoint, isLoopback } from "../base/address.ts";
 import type { Millis, NodeId } from "../base/ids.ts";
 import {
   ANONYMOUS_BYTES_MAX,
   ANONYMOUS_CLIENT_HEAP_BYTES,
   ANONYMOUS_HEAP_PARTS,
-  CLIENTS_HELD_INPUT_BYTES_MAX,
-  CLIENTS_REPLY_BYTES_MAX,
   DATABASES,
-  HELD_INPUT_PARTS,
-  HELD_REPLY_PARTS,
   REDLOCK_DATABASES,
 } from "../base/limits.ts";
 import type { Clock, Scheduler } from "../base/ports.ts";
@@ -24,7 +17,6 @@ import { WarningThrottle } from "../base/warning-throttle.ts";
 import { defaultUser, findUser, needsLogin } from "../commands/access/acl-user.ts";
 import { LACKS_PASSWORD, lacksPassword } from "../commands/access/protection.ts";
 import type { ListenerKind } from "../commands/session.ts";
-import { isSubscriber } from "../commands/redis/pubsub.ts";
 import type { Settings } from "../config/settings.ts";
 import type { NodeCore } from "../core/node-core.ts";
 import { isTenantDatabase, tenantOf } from "../machine/namespace.ts";
@@ -33,21 +25,22 @@ import type { UserRecord } from "../machine/users.ts";
 import { defaultDecoderLimits, RequestDecoder } from "../resp/decoder.ts";
 import type { RequestTrace } from "../group/request-trace.ts";
 import { AnonymousMemory } from "./anonymous-memory.ts";
+import { clientMemory } from "./client-memory.ts";
 import { ClientPause } from "./client-pause.ts";
 import { ClientQuota } from "./tenants/client-quota.ts";
 import type { OutputLimits } from "./connection-output.ts";
+import { sweepConnection } from "./connection-sweep.ts";
 import type { ConnectionHost } from "./connection.ts";
 import { Connection } from "./connection.ts";
 import * as errors from "./error-replies.ts";
 import { Evacuation } from "./evacuation.ts";
 import { Intake } from "./intake.ts";
-import { listenOn } from "./listen.ts";
-import { limitHandshakes } from "./pending-handshakes.ts";
+import { Listeners } from "./listeners.ts";
 import { MasterNames } from "./master-names.ts";
 import { Monitors } from "./monitors.ts";
 import { PubSub } from "./pubsub.ts";
 import { failureWarning } from "./request-failure.ts";
-import { listenerOptions, secureListener, type ClientTls } from "../transport/tls.ts";
+import type { ClientTls } from "../transport/tls.ts";
 import { ClientSession } from "./session.ts";
 import { SlowLog } from "./slow-log.ts";
 import { Counters } from "./statistics.ts";
@@ -55,6 +48,7 @@ import type { LinkServer } from "./streams/links.ts";
 import { isLinkRequest, Links } from "./streams/links.ts";
 import { TenantTraffic } from "./tenants/tenant-traffic.ts";
 import { Tracking } from "./tracking.ts";
+import { applyUser } from "./user-changes.ts";
 import type { UserWatch } from "./user-watch.ts";
 
 const IDLE_SWEEP_MS = 1_000;
@@ -95,7 +89,7 @@ export class Server {
   readonly #connections = new Map<number, Connection>();
   /** Counts network connections only. The HTTP port has its own limits for clients inside this process. */
   readonly #quota = new ClientQuota();
-  readonly #listeners: NetServer[] = [];
+  readonly #listeners: Listeners;
   readonly #dirty: Connection[] = [];
   readonly #host: ConnectionHost;
   readonly #staleInput: StaleInput<Connection["input"]>;
@@ -131,9 +125,6 @@ export class Server {
   #evacuation: Evacuation | null = null;
   #caller: Connection | null = null;
   #subscriberLimits: OutputLimits = NO_LIMITS;
-  /** The total input that is buffered for clients that are not reading their replies. */
-  #heldBytes = 0;
-  #encodedBytes = 0;
   readonly #overLimitWarning = new WarningThrottle();
   readonly #anonymousClientsMax: number;
   readonly #anonymousWarning = new WarningThrottle();
@@ -157,8 +148,6 @@ export class Server {
     readonly busyMs?: () => Millis;
   }) {
     const { memoryBytes = Infinity } = options;
-    const heldBytesMax = Math.min(CLIENTS_HELD_INPUT_BYTES_MAX, memoryBytes / HELD_INPUT_PARTS);
-    const encodedBytesMax = Math.min(CLIENTS_REPLY_BYTES_MAX, memoryBytes / HELD_REPLY_PARTS);
     const heapBytes = Math.min(options.heapBytes ?? Infinity, memoryBytes);
     this.#anonymousClientsMax = Math.floor(heapBytes / ANONYMOUS_CLIENT_HEAP_BYTES);
     const anonymousBytesMax = Math.min(ANONYMOUS_BYTES_MAX, heapBytes / ANONYMOUS_HEAP_PARTS);
@@ -171,6 +160,13 @@ export class Server {
     this.pubsub.meter = this.traffic;
     this.pause = new ClientPause(options.clock, options.scheduler);
     this.intake = new Intake(options, options.settings.configuration.requestTimeoutMs);
+    this.#listeners = new Listeners({
+      handshakesMax: this.#anonymousClientsMax,
+      accepted: this.intake.backlog.accepted,
+      failed: () => {
+        this.counters.connectionsRejected += 1;
+      },
+    });
     const { slowlogMicroseconds, slowlogEntriesMax } = options.settings.values;
     this.slowLog = new SlowLog(slowlogMicroseconds, slowlogEntriesMax);
     this.#settingsChanged();
@@ -186,6 +182,7 @@ export class Server {
       connections: () =>
         this.#isAlone() ? [] : Array.from(this.#connections.values(), ({ input }) => input),
     });
+    const { input, replies } = clientMemory(memoryBytes, () => this.#connections.values());
     this.#host = {
       counters: this.counters,
       slowLog: this.slowLog,
@@ -209,14 +206,8 @@ export class Server {
         else if (connection.session.commandsProcessed > 0 || !this.#opensLink(args, connection))
           this.#run(args, connection);
       },
-      inputHeld: (bytes) => {
-        this.#heldBytes += bytes;
-        if (bytes > 0 && this.#heldBytes > heldBytesMax) this.#cutOffLargest("heldBytes");
-      },
-      repliesHeld: (bytes) => {
-        this.#encodedBytes += bytes;
-        if (bytes > 0 && this.#encodedBytes > encodedBytesMax) this.#cutOffLargest("encodedBytes");
-      },
+      inputHeld: (bytes) => input.add(bytes),
+      repliesHeld: (bytes) => replies.add(bytes),
       overLimit: (connection, bytes) => {
         if (!this.#overLimitWarning.allows(this.#clock.monotonicMs())) return;
         const text =
@@ -308,41 +299,14 @@ export class Server {
     if (error !== null) for (const [socket] of this.#takeEarly()) refuse(socket, error);
   }
 
-  /**
-   * Listens on the port at each address. Port 0 picks a free port, the same for all addresses. Clients wait until
-   * {@link serve} is called. If any address fails, none stays open, and the promise rejects with the system's error.
-   */
+  /** See {@link Listeners.open}. Clients wait until {@link serve} is called. */
   async listen(
     port: number,
     addresses: readonly string[],
     kind: ListenerKind = "plain",
     tls: ClientTls | null = null,
   ): Promise<AddressInfo[]> {
-    const bound: AddressInfo[] = [];
-    const opened: NetServer[] = [];
-    try {
-      for (const address of addresses) {
-        const accept = (socket: Socket): void => {
-          this.accept(socket, kind);
-        };
-        const listener =
-          tls === null
-            ? createServer(SOCKETS, accept)
-            : tlsListener(tls, this.#anonymousClientsMax, accept);
-        const place = { port: bound[0]?.port ?? port, host: address };
-        const info = await listenOn(listener, place, () => {
-          this.counters.connectionsRejected += 1;
-        });
-        opened.push(listener);
-        bound.push(info);
-      }
-    } catch (error) {
-      for (const listener of opened) listener.close();
-      throw error;
-    }
-    if (this.#listeners.length === 0) ACCEPTED.subscribe(this.intake.backlog.accepted);
-    this.#listeners.push(...opened);
-    return bound;
+    return this.#listeners.open(port, addresses, tls, (socket) => this.accept(socket, kind));
   }
 
   /**
@@ -465,7 +429,7 @@ export class Server {
     this.#stopping = true;
     this.#stopSweep();
     this.pause.cancel();
-    await this.#closeListeners();
+    await this.#listeners.close();
     for (const connection of this.#connections.values()) {
       if (connection !== this.#caller) connection.dismiss();
     }
@@ -508,15 +472,6 @@ export class Server {
     this.counters.internalErrors += 1;
     if (this.#failureWarning.allows(this.#clock.monotonicMs()))
       this.#warn(failureWarning(place, thrown), address);
-  }
-
-  /** Disconnects the client with the most buffered input. */
-  #cutOffLargest(size: "heldBytes" | "encodedBytes"): void {
-    let largest: Connection | null = null;
-    for (const connection of this.#connections.values()) {
-      if (connection[size] > (largest?.[size] ?? 0)) largest = connection;
-    }
-    largest?.cutOff();
   }
 
   #run(args: readonly string[], connection: Connection): void {
@@ -624,31 +579,16 @@ export class Server {
     return true;
   }
 
-  /** Applies ACL changes to open connections. Closes those whose user was deleted, changed tenants or lost a channel. */
+  /** Applies ACL changes to open connections. */
   applyUserChanges(): void {
     const changed = this.#users?.takeChanged() ?? [];
     if (changed.length === 0) return;
     this.reviewProtection();
     const names = new Set(changed);
     for (const connection of [...this.#connections.values()]) {
-      const { session } = connection;
-      if (!names.has(session.user)) continue;
-      const user = findUser(session.user, this.#directory);
-      session.access = user?.bounds ?? null;
-      const mayHear = (channel: string, isPattern: boolean): boolean =>
-        user?.access.mayHear(channel, isPattern) === true;
-      const isOfTenant = isTenantDatabase(session.db) && !session.isVisitor;
-      const isMoved = (user?.tenant?.db ?? 0) !== (isOfTenant ? session.db : 0);
-      // A login that was checked against an outdated record may have used a revoked password.
-      const isConfirmed = this.usersState(session.user) === "confirmed";
-      const mayStay =
-        user !== null &&
-        isConfirmed &&
-        !isMoved &&
-        this.pubsub.everySubscription(connection, mayHear);
-      if (mayStay) connection.onAccessChanged?.();
-      else if (connection.accessChange?.done === false) connection.end();
-      else connection.kill();
+      const { user } = connection.session;
+      if (names.has(user))
+        applyUser(connection, findUser(user, this.#directory), this.usersState(user), this.pubsub);
     }
   }
 
@@ -696,7 +636,6 @@ export class Server {
     return connection;
   }
 
-  /** Once per second, closes clients that have exceeded an output limit or the idle `timeout`, or that miss messages. */
   #scheduleSweep(): void {
     this.#stopSweep = this.#scheduler.after(IDLE_SWEEP_MS, () => {
       // After a pause, timers fire before the node reads the requests that arrived in the meantime.
@@ -718,26 +657,8 @@ export class Server {
     // Agents get the time between two sweeps to leave, because they cannot resume a subscriber here.
     const isQuarantined = this.#wasQuarantined;
     this.#wasQuarantined = this.areUsersQuarantined();
-    for (const connection of this.#connections.values()) {
-      if (connection.closeIfOverLimit() || connection.lifecycle.closeIfOverdue()) continue;
-      if (isQuarantined && receivesUnasked(connection)) {
-        // An agent then resends the unanswered commands through another node.
-        connection.stream?.dismissed();
-        connection.destroy();
-        continue;
-      }
-      // An agent switches its subscribers itself, if another node is ready.
-      if (isUnready && connection.stream === null && mustMoveForMessages(connection)) {
-        connection.kill();
-        continue;
-      }
-      if (this.pause.has(connection) || this.traffic.waitedMs(connection) !== null) continue;
-      const idleMs = now - connection.session.lastCommandAtMs;
-      // As in Redis, subscribers are exempt from the idle timeout.
-      if (limitMs > 0 && idleMs > limitMs && connection.isIdle && !connection.isSubscribed) {
-        connection.kill();
-      }
-    }
+    const state = { nowMs: now, idleMsMax: limitMs, isUnready, isQuarantined };
+    for (const connection of this.#connections.values()) sweepConnection(connection, this, state);
   }
 
   #settingsChanged(): void {
@@ -752,46 +673,6 @@ export class Server {
       outputSoftSeconds: values.subscriberOutputSoftSeconds,
     };
   }
-
-  async #closeListeners(): Promise<void> {
-    ACCEPTED.unsubscribe(this.intake.backlog.accepted);
-    const listeners = this.#listeners.splice(0);
-    for (const listener of listeners) listener.close();
-    await Promise.resolve();
-  }
-}
-
-/** Reports each connection that this process accepts, including those of the HTTP and peer listeners. */
-const ACCEPTED = channel("net.server.socket");
-
-const SOCKETS = { allowHalfOpen: true, noDelay: true } as const;
-
-/**
- * True for a client that relies on messages from the log. It is disconnected and not refused, because libraries
- * subscribe again after a reconnect, but not after an error. A client keeps a connection that has bound locks.
- */
-function mustMoveForMessages({ session }: Connection): boolean {
-  if (session.listener === "sentinel" || (session.lockSession?.touched.size ?? 0) > 0) return false;
-  return isSubscriber(session) || session.tracking !== null;
-}
-
-/** True for a client that may receive data without a further command, and so without a check of its permissions. */
-function receivesUnasked({ session }: Connection): boolean {
-  return isSubscriber(session) || session.tracking !== null || session.isMonitor || session.blocked;
-}
-
-function tlsListener(
-  tls: ClientTls,
-  handshakesMax: number,
-  accept: (socket: Socket) => void,
-): NetServer {
-  const options = { ...SOCKETS, ...listenerOptions(tls) };
-  const listener = createTlsServer(options, (socket) => {
-    if (!socket.destroyed) accept(socket);
-  });
-  secureListener(listener, tls);
-  limitHandshakes(listener, handshakesMax);
-  return listener;
 }
 
 function refuse(socket: Socket, { text }: ErrorReply): void {
