@@ -1,7 +1,7 @@
 /** A new cluster serves lock clients before its last node has started. */
 // runner: release
 import * as assert from "uvu/assert";
-import { FEATURE_LEVEL, LEAST_FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
+import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { withUnstartedCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { suite } from "../support/suite.ts";
 import { until } from "../support/until.ts";
@@ -26,14 +26,14 @@ async function levelOf(cluster: PaxlockCluster, node: number): Promise<number> {
 suite(
   "cluster/new cluster",
   (test) => {
-    test("two of three nodes grant numbered requests, and the level rises with the third", async () => {
+    test("two of three nodes grant numbered requests, and reach the full level without the third", async () => {
       await withUnstartedCluster({ args: ["--groups", "4"] }, async (cluster) => {
         await cluster.start([1, 2]);
         for (const key of "abcd") {
           for (const node of [1, 2])
             assert.is(await acquire(cluster, node, `{${key}}${node}`), "granted");
         }
-        assert.is(await levelOf(cluster, 1), LEAST_FEATURE_LEVEL);
+        await until("the full level", async () => (await levelOf(cluster, 1)) === FEATURE_LEVEL);
         // Agents use no cluster without an identity.
         const client = await cluster.node(1).client();
         await until("an identity", async () => Array.isArray(await client.call("PAXOS.IDENTITY")));
