@@ -208,12 +208,35 @@ suite("commands/release at limits", (test) => {
     }
   });
 
+  for (const limit of ["LOCKS 1", "BYTES 300"]) {
+    test(`a script or transaction that only returns a permit passes at ${limit}, within the reserve`, () => {
+      const cluster = new Cluster();
+      const team = cluster.tenant("team", limit);
+      cluster.run("SET job me", team);
+      const push = "redis.call('lpush', KEYS[1], 1) redis.call('expire', KEYS[1], 60)";
+      const script = (body: string, key: string): string =>
+        cluster.text(["EVAL", `${body} return 1`, "1", key], team);
+
+      assert.match(script(`${push} redis.call('set', 'lock', 1)`, "permits"), /^QUOTA/);
+      assert.match(script(`${push} ${push}`, "permits"), /^QUOTA/);
+      for (const line of ["MULTI", "RPUSH permits 1"]) cluster.run(line, team);
+      assert.equal(cluster.run("EXEC", team), [1]);
+      let lists = 0;
+      while (lists < 1_000 && script(push, `permits:${lists}`) === "1") lists += 1;
+      assert.ok(lists > 500 && lists < 1_000, String(lists));
+    });
+  }
+
   test("only a short element for a short list passes as a permit, and permits leave room for markers", () => {
     for (const resource of FILLED) {
       const client = new Client(resource);
       client.send("HSET job me 2");
       client.fill();
-      for (const data of ["RPUSH new a b", `RPUSH new ${"x".repeat(65)}`, writes("rpush new a")])
+      for (const data of [
+        "RPUSH new a b",
+        `RPUSH new ${"x".repeat(65)}`,
+        writes("rpush new a", "rpush new b"),
+      ])
         assert.not(client.accepts(data));
       let lists = 0;
       while (lists < 2_000 && client.accepts(`RPUSH list:${lists} permit`)) lists += 1;

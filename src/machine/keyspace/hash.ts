@@ -99,7 +99,13 @@ export class Hash implements Content {
       leases.put(field, before);
       if (isFirstLease) this.leases = null;
     };
-    return { growth: 0, element: field, undo, isFirstLease };
+    return {
+      growth: 0,
+      element: field,
+      undo,
+      isFirstLease,
+      isNewLease: before === null && lease !== null,
+    };
   }
 
   /** Returns the change in bytes from setting the field to `value`, or from deleting it if `value` is null. */

@@ -53,6 +53,13 @@ export function releasedKeysAndLists(keys: Keys, records: readonly UndoRecord[])
   return items;
 }
 
+/** True if the script or transaction has pushed one permit, and has changed nothing but that list. */
+export function onlyReturnsPermit(records: readonly UndoRecord[]): boolean {
+  const [push, ...others] = records.filter((record) => record.kind === "element");
+  if (push?.change.isPermit !== true || others.length > 0) return false;
+  return records.every((record) => "item" in record && record.item === push.item);
+}
+
 /** Returns the number of keys that were created in a database, less those that were deleted. */
 export function addedKeys(db: number, records: readonly UndoRecord[]): number {
   let added = 0;
@@ -88,7 +95,8 @@ function holdChanges(keys: Keys, records: readonly UndoRecord[]): Map<Item, numb
   return changes;
 }
 
-function addedHolds({ growth, ending, before, after }: ContentChange): number {
+/** Returns 1 if the change adds an element or raises a count, -1 for the opposite, and otherwise 0. */
+export function addedHolds({ growth, ending, before, after }: ContentChange): number {
   if (ending === "expired") return 0;
   if (typeof before !== "string" || typeof after !== "string") return Math.sign(growth);
   return COUNT.test(before) && COUNT.test(after) ? Math.sign(Number(after) - Number(before)) : 0;

@@ -44,6 +44,8 @@ export type UndoRecord =
 
 export interface UndoJournal {
   readonly records: UndoRecord[];
+  /** True for a single command, whose limits are checked at once. Only its new holders are judged at the end. */
+  readonly isCommand: boolean;
   /** The size of the old values that the journal retains. */
   bytes: number;
   /** The usage at the start: of the group, and of the tenant if there is one. */

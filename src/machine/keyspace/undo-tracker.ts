@@ -31,11 +31,12 @@ export class UndoTracker {
   }
 
   /** Starts an undo journal, which {@link keep} or {@link rollBack} must end. `tenantDb` is null unless a tenant is writing. */
-  begin(tenantDb: number | null): void {
+  begin(tenantDb: number | null, isCommand: boolean): void {
     assert(this.journal === null, "journals do not nest");
     const { quotas } = this.#host;
     this.journal = {
       records: [],
+      isCommand,
       bytes: 0,
       before: {
         stateBytes: this.#host.stateBytes,

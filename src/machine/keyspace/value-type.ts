@@ -42,4 +42,8 @@ export interface ContentChange {
   readonly ending?: "released" | "expired" | "broken" | undefined;
   /** True if the change has created {@link Content.leases}, so that other rules now determine the holders. */
   readonly isFirstLease?: boolean;
+  /** True if the change has given a TTL to a field that had none. */
+  readonly isNewLease?: boolean;
+  /** True for a push that may return a semaphore's permit, see `WriteLimits.admitsPermit`. */
+  readonly isPermit?: boolean;
 }

@@ -269,16 +269,14 @@ suite("machine/locks/collections", (test) => {
     assert.is(bytes(other), 0);
   });
 
-  test("[K5] a holder that does not fit into memory gets its token with a later write", () => {
-    const stateBytesMax = 2_000;
-    const rig = new CommandRig(0, { stateBytesMax });
+  test("[K5] an acquisition whose holder does not fit into memory is rolled back", () => {
+    const rig = new CommandRig(0, { stateBytesMax: 2_000 });
     rig.run(`set filler ${"x".repeat(1_200)}`);
-    take(rig, "k", "a");
-    assert.ok(rig.machine.inspect.stateBytes <= stateBytesMax);
-    assert.equal(rig.holders("k", "owner"), []);
+    rig.news();
 
-    rig.run("del filler", "pexpire k 1000");
-
+    assert.match(textOf(rig.run("hset k a 1", "pexpire k 1000")), /^EXECABORT .*OOM/);
+    assert.equal([rig.run("exists k"), rig.news()], [0, []]);
+    rig.run("del filler", "hset k a 1", "pexpire k 1000");
     assert.equal(rig.holders("k", "owner"), ["a"]);
   });
 

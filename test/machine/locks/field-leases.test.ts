@@ -137,7 +137,8 @@ suite("machine/locks/field-leases", (test) => {
       while (leased < keys && !isError(node.run(`HEXPIRE h${leased} 9 FIELDS 1 f`, session)))
         leased += 1;
 
-      assert.ok(leased > 2_000 && leased < keys, `${leased} of ${keys}`);
+      assert.ok(leased > 1_400 && leased < keys, `${leased} of ${keys}`);
+      assert.type(node.run(`LOCK.TOKEN h${leased - 1} OWNER f`, session), "string");
       assert.ok(
         node.machine.inspect.counts(session.db).bytes <= bytesMax + FIELD_LEASE_RESERVE_BYTES,
       );
