@@ -2,8 +2,9 @@
 import * as assert from "uvu/assert";
 import { Prng } from "../../src/base/prng.ts";
 import type { Reply } from "../../src/base/reply.ts";
-import { OK } from "../../src/base/reply.ts";
+import { isError, OK } from "../../src/base/reply.ts";
 import { HELD_ELSEWHERE, STATE_TOO_LARGE, WRONG_TYPE } from "../../src/machine/error-replies.ts";
+import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
 import type { LockAcquireOperation } from "../../src/machine/locks/lock-operation.ts";
 import { QUEUED } from "../../src/machine/results.ts";
 import { redlockDatabase } from "../../src/server/server.ts";
@@ -22,6 +23,14 @@ const MAIN = 0;
 /** Has the calls and arguments of Redlock's acquire script. */
 const ACQUIRE = `for _, key in ipairs(KEYS) do if redis.call('exists', key) == 1 then return 0 end end
 for _, key in ipairs(KEYS) do redis.call('set', key, ARGV[1], 'PX', ARGV[2]) end return #KEYS`;
+
+/** Redisson's acquire script. It returns nil for a grant, and otherwise the time to wait. */
+const REDISSON = `if redis.call('exists', KEYS[1]) == 0 or redis.call('hexists', KEYS[1], ARGV[2]) == 1 then
+redis.call('hincrby', KEYS[1], ARGV[2], 1) redis.call('pexpire', KEYS[1], ARGV[1]) return nil end
+return redis.call('pttl', KEYS[1])`;
+
+/** Each creates a key that is not a vote. */
+const DATA = ["hset k a 1", "zadd k 1 a", "sadd k a", "rpush k a", "incr k", "set k a", "mset k a"];
 
 function dbOf(port: number): number {
   return port === MAIN ? 0 : redlockDatabase(port);
@@ -172,10 +181,12 @@ suite("machine/port-exclusion", (test) => {
 
   for (const lines of [["set k bob"], ["hset k bob 1", "pexpire k 1000"], ["zadd k 1 bob"]]) {
     test(`no vote is cast after ${lines[0]} in database 0`, async () => {
-      const rig = new Ports(0, { scripts: await newEngine() });
+      // Only an earlier level lets both keys exist.
+      const rig = new Ports(0, { scripts: await newEngine(), level: FEATURES.portKeys - 1 });
       rig.at([1], "set source bob px 1000");
       rig.at([2], "set k bob");
       rig.run(...lines);
+      Object.assign(rig, { level: FEATURE_LEVEL });
 
       assert.equal([rig.vote("bob", 1), rig.at([1], "setnx k bob")], [[null], [0]]);
       assert.equal([rig.script(1, ACQUIRE, ["k"], "bob", "1000"), rig.ask(1, "bob")], [0, null]);
@@ -260,7 +271,7 @@ suite("machine/port-exclusion", (test) => {
     assert.equal(rig.news(), ["acquired alice", "queued bob", "expired alice", "acquired bob"]);
   });
 
-  for (const line of ["lock.break k", "flushdb", "persist k"]) {
+  for (const line of ["lock.break k", "flushdb"]) {
     test(`${line} on the Redlock port wakes the waiter of the main port`, () => {
       const rig = new Ports(0);
       rig.vote("alice", 1);
@@ -329,15 +340,98 @@ suite("machine/port-exclusion", (test) => {
     assert.equal(rig.news(), ["acquired alice", "queued carol", "broken alice", "acquired bob"]);
   });
 
-  test("other data on the Redlock ports is independent of the other ports", () => {
+  for (const line of DATA) {
+    test(`${line} on a Redlock port and the name in database 0 exclude each other [V9]`, () => {
+      const [rig, next] = [new Ports(0), new Ports(1)];
+      rig.run("set k bob");
+      assert.equal(rig.at([1], line), [HELD_ELSEWHERE]);
+      rig.run("del k");
+      for (const reply of rig.at([1, 2], line)) assert.not.ok(isError(reply));
+      rig.assertRestorable();
+      rig.move(next);
+
+      assert.equal([next.vote("bob", MAIN), next.run(line)], [[null], HELD_ELSEWHERE]);
+      assert.is(next.ask(MAIN, "bob", WAIT), QUEUED);
+      assert.equal(next.at([3], line), [HELD_ELSEWHERE], "a new key overtakes no waiter");
+      next.at([1], "del k");
+      assert.equal(next.answers(), []);
+      next.at([2], "del k");
+      assert.equal(next.answers(), ["of bob: granted"]);
+    });
+  }
+
+  test("RENAME, COPY and a stored result do not create a name of database 0 on a Redlock port [V9]", () => {
     const rig = new Ports(0);
     rig.run("set k bob");
-    rig.at([1], "hset k alice 1");
-    rig.at([2], "zadd k 1 carol");
-    rig.at([3], "incr k");
+    rig.at([1], "sadd set x");
 
-    assert.equal(rig.at([1, 2, 3], "pexpire k 1000"), [1, 1, 1]);
-    assert.equal([rig.at([4], "set k a"), rig.at([5], "set k b"), rig.owner], [[OK], [OK], "bob"]);
+    for (const line of ["rename set k", "copy set k", "sunionstore k set", "smove set k x"])
+      assert.equal(rig.at([1], line), [HELD_ELSEWHERE], line);
+    assert.equal(rig.at([1], "scard set"), [1]);
+  });
+
+  test("Redisson's Redlock and its lock on the main port wait for each other [V9]", async () => {
+    const rig = new Ports(0, { scripts: await newEngine() });
+    // Redisson has another ID at each server.
+    const take = (owner: string, ...ports: number[]): Reply[] =>
+      ports.map((port) => rig.script(port, REDISSON, ["k"], "30000", `${owner}${port}:1`));
+
+    assert.equal(take("alice", 1, 2, 3), [null, null, null]);
+    assert.equal(take("alice", 1, 2, 3), [null, null, null], "a holder can re-enter");
+    assert.equal(take("bob", MAIN, 1), [1_000, 30_000]);
+    rig.after(30_001);
+    assert.equal(take("bob", MAIN), [null]);
+    assert.equal(take("alice", 1, 2, 3), [1_000, 1_000, 1_000]);
+  });
+
+  test("a collection and a lock on another Redlock port exclude each other [V9]", () => {
+    const rig = new Ports(0);
+    rig.at([1], "hset k alice 1");
+    assert.equal([rig.vote("bob", 2), rig.ask(2, "bob")], [[null], null]);
+    rig.at([1], "del k");
+
+    for (const take of [() => rig.vote("bob", 2), () => rig.ask(2, "bob")]) {
+      take();
+      assert.equal(rig.at([1], "hset k alice 1"), [HELD_ELSEWHERE]);
+      rig.at([2], "del k");
+    }
+  });
+
+  test("nothing comes between SETNX and its EXPIRE [V9]", () => {
+    const rig = new Ports(0);
+    assert.equal(rig.at([1, 2], "setnx k alice"), [1, 1]);
+
+    assert.equal([rig.at([3, MAIN], "setnx k bob"), rig.vote("bob", 3)], [[0, 0], [null]]);
+    assert.is(rig.ask(MAIN, "bob", WAIT), QUEUED);
+    assert.equal([rig.at([1, 2], "pexpire k 100"), rig.owner], [[1, 1], "alice"]);
+    assert.equal(rig.after(101).answers(), ["of bob: granted"]);
+  });
+
+  test("a persisted vote holds its name until LOCK.BREAK deletes it [V9]", () => {
+    const rig = new Ports(0);
+    rig.vote("alice", 1);
+    rig.ask(MAIN, "bob", WAIT);
+    rig.at([1], "persist k");
+
+    assert.equal([rig.run("lock.break k token 1"), rig.answers()], [0, []]);
+    assert.equal([rig.run("lock.break k"), rig.answers()], [1, ["of bob: granted"]]);
+  });
+
+  test("the helper keys of libraries are independent on each port", () => {
+    const rig = new Ports(0);
+
+    for (const line of ["set symfony_check_support_time 1 px 99", "rpush lock-signal:k 1"])
+      for (const reply of rig.at([1, MAIN, 2], line)) assert.not.ok(isError(reply), line);
+  });
+
+  test("keys from below the feature level can be renewed, and then exclude others [V9]", () => {
+    const rig = new Ports(0, { level: FEATURES.portKeys - 1 });
+    assert.equal(rig.at([MAIN, 1], "hset k alice 1"), [1, 1]);
+    Object.assign(rig, { level: FEATURE_LEVEL });
+
+    assert.equal(rig.at([MAIN, 1], "pexpire k 1000"), [1, 1]);
+    rig.run("del k");
+    assert.equal(rig.vote("bob", MAIN), [null]);
   });
 
   test("LOCK.ACQUIRE on a Redlock port excludes the other ports, and wakes their waiters [V7]", () => {
@@ -360,8 +454,8 @@ suite("machine/port-exclusion", (test) => {
       rig.vote("alice", 1, 2, 3);
       assert.ok(Array.isArray(rig.ask(3, "alice")), "a vote of the lock is a hold");
       rig.unlock("alice", 1, 2);
-      if (stray.endsWith("TTL")) rig.at([3], "persist k");
       assert.equal(rig.vote("bob", MAIN), [OK]);
+      if (stray.endsWith("TTL")) rig.at([3], "persist k");
 
       for (const more of [{}, SHARED, { reentrant: true }])
         assert.is(rig.ask(3, "alice", more), WRONG_TYPE);
@@ -373,10 +467,10 @@ suite("machine/port-exclusion", (test) => {
 
   test("a waiter is not granted a string without a TTL that has its owner's name [V7]", () => {
     const rig = new Ports(0);
-    rig.vote("bob", MAIN);
+    rig.vote("bob", 2);
     rig.ask(1, "alice", WAIT);
     rig.at([1], "set k alice");
-    rig.unlock("bob", MAIN);
+    rig.unlock("bob", 2);
 
     assert.equal(rig.answers(), [`of alice: ${WRONG_TYPE.text}`]);
   });

@@ -35,7 +35,7 @@ import type {
 } from "./lock-state.twin.ts";
 import { REFUSED, WRONG_TYPE } from "./lock-state.twin.ts";
 import { isIdle, LockStoreTwin } from "./lock-store.twin.ts";
-import { LockStringsTwin } from "./lock-strings.twin.ts";
+import { IN_DELAY, LockStringsTwin } from "./lock-strings.twin.ts";
 import { NumberedTwin } from "./numbered.twin.ts";
 import { isPlace, PlacesTwin } from "./places.twin.ts";
 
@@ -1649,15 +1649,16 @@ export class LockMachineTwin {
       return this.#run("db" in step ? ({ ...step, db } as Operation) : step);
     });
     this.#scripted = false;
-    if (program.end === "done" && !replies.includes(OVER_MAX_TTL)) return replies;
+    const limitError = replies.find((reply) => reply === OVER_MAX_TTL || reply === IN_DELAY);
+    if (program.end === "done" && limitError === undefined) return replies;
     this.#store.state = before;
     this.#store.events.splice(told);
     this.#store.outcomes.splice(answered);
-    return REFUSED;
+    return limitError === IN_DELAY ? IN_DELAY : REFUSED;
   }
 }
 
-/** The only limit that the twin's scripts can meet. It rolls a script back. */
+/** Like `IN_DELAY`, this error rolls a script back. */
 const OVER_MAX_TTL: Expected = { kind: "refusal", code: "ERR" };
 
 /** Whether both arguments identify the same request. Request number 0 matches nothing. */

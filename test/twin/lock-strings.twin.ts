@@ -22,6 +22,9 @@ export type StringOperation = Exclude<
   | Of<"script-flush">
 >;
 
+/** The reply to a write that would create a key during its DELAY. It rolls a script back. */
+export const IN_DELAY: Expected = { kind: "refusal", code: "TRYAGAIN" };
+
 export class LockStringsTwin {
   readonly #store: LockStoreTwin;
 
@@ -33,11 +36,12 @@ export class LockStringsTwin {
   run(operation: StringOperation, scripted: boolean): Expected {
     switch (operation.kind) {
       case "set":
-        return this.#set(operation);
+        return this.#set(operation, scripted);
       case "mset":
-        return this.#multiSet(operation);
+        return this.#multiSet(operation, scripted);
       case "get":
         if (this.#store.isOfLocks(operation.db, operation.key)) return WRONG_TYPE;
+        if (scripted && this.#isInDelay(operation.db, operation.key)) return "";
         return this.#store.value(operation.db, operation.key) ?? null;
       case "strlen":
         if (this.#store.isOfLocks(operation.db, operation.key)) return WRONG_TYPE;
@@ -55,6 +59,7 @@ export class LockStringsTwin {
       case "append": {
         const { db, key, value } = operation;
         if (this.#store.isOfLocks(db, key)) return WRONG_TYPE;
+        if (this.#isInDelay(db, key)) return IN_DELAY;
         const text = (this.#store.value(db, key) ?? "") + value;
         this.#store.write(db, key, text, this.#store.find(db, key)?.holders[0]?.deadlineMs ?? 0);
         return text.length;
@@ -70,7 +75,7 @@ export class LockStringsTwin {
         return 1;
       }
       case "ttl":
-        return this.#timeToLive(operation);
+        return this.#timeToLive(operation, scripted);
       case "delete":
         return operation.keys.filter((key) => this.#store.remove(operation.db, key)).length;
       case "delex": {
@@ -129,6 +134,10 @@ export class LockStringsTwin {
     }
   }
 
+  #isInDelay(db: number, name: string): boolean {
+    return this.#store.find(db, name) === undefined && this.#store.isDelayed(db, name);
+  }
+
   /** Returns the deadline to store, or "past" if the key must be deleted. */
   #deadline(
     { expireMode, expireMs }: { readonly expireMode: string; readonly expireMs: number },
@@ -147,7 +156,7 @@ export class LockStringsTwin {
     return Math.max(0, ...holders.map((holder) => holder.deadlineMs));
   }
 
-  #set(operation: Of<"set">): Expected {
+  #set(operation: Of<"set">, scripted: boolean): Expected {
     const { db, key, value, when, compare, answer } = operation;
     const looks = when === "ifeq" || when === "ifne" || answer === "old";
     if (looks && this.#store.isOfLocks(db, key)) return WRONG_TYPE;
@@ -164,6 +173,8 @@ export class LockStringsTwin {
       (when === "xx" && isThere) ||
       (when === "ifeq" && old === compare) ||
       (when === "ifne" && old !== compare);
+    const isPlain = when === "always" && answer !== "old" && !scripted;
+    if (holds && !isPlain && this.#isInDelay(db, key)) return IN_DELAY;
     if (holds) {
       const deadline = this.#deadline(operation, this.#presentDeadline(db, key));
       if (deadline === "past") this.#store.remove(db, key);
@@ -174,8 +185,9 @@ export class LockStringsTwin {
     return holds ? OK : null;
   }
 
-  #multiSet({ db, keys, values, onlyIfNone }: Of<"mset">): Expected {
+  #multiSet({ db, keys, values, onlyIfNone }: Of<"mset">, scripted: boolean): Expected {
     if (onlyIfNone && keys.some((key) => this.#store.isTaken(db, key))) return 0;
+    if (scripted && keys.some((key) => this.#isInDelay(db, key))) return IN_DELAY;
     keys.forEach((key, index) => {
       this.#store.write(db, key, values[index] ?? "", 0);
     });
@@ -196,6 +208,7 @@ export class LockStringsTwin {
 
   #increment({ db, key, by }: Of<"increment">): Expected {
     if (this.#store.isOfLocks(db, key)) return WRONG_TYPE;
+    if (this.#isInDelay(db, key)) return IN_DELAY;
     const old = this.#store.value(db, key) ?? "0";
     if (!/^(?:0|-?[1-9]\d{0,14})$/.test(old)) return REFUSED;
     const sum = BigInt(old) + by;
@@ -220,7 +233,12 @@ export class LockStringsTwin {
     return 1;
   }
 
-  #timeToLive({ db, key, unit, absolute }: Of<"ttl">): Expected {
+  #timeToLive({ db, key, unit, absolute }: Of<"ttl">, scripted: boolean): Expected {
+    if (scripted && !absolute && this.#isInDelay(db, key)) {
+      const endMs = this.#store.lockOf(db, key)?.delayUntilMs ?? 0;
+      const ms = Math.min(endMs - this.#store.nowMs, 1_000);
+      return unit === "ms" ? ms : Math.ceil(ms / 1000);
+    }
     if (this.#store.find(db, key) === undefined) return -2;
     const deadlineMs = this.#presentDeadline(db, key);
     if (deadlineMs === 0) return -1;
@@ -234,6 +252,7 @@ export class LockStringsTwin {
     if (found === undefined) return REFUSED;
     if (this.#store.isOfLocks(db, key)) return WRONG_TYPE;
     if (onlyIfNone && this.#store.isTaken(db, newKey)) return 0;
+    if (this.#isInDelay(db, newKey)) return IN_DELAY;
     const [holder] = found.holders;
     if (key !== newKey && holder !== undefined) {
       this.#store.remove(db, key);
@@ -248,6 +267,7 @@ export class LockStringsTwin {
     if (holder === undefined) return 0;
     if (this.#store.isOfLocks(db, key)) return WRONG_TYPE;
     if (!replace && this.#store.isTaken(newDb, newKey)) return 0;
+    if (this.#isInDelay(newDb, newKey)) return IN_DELAY;
     this.#store.write(newDb, newKey, holder.owner, holder.deadlineMs, true);
     return 1;
   }

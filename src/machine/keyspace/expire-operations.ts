@@ -10,8 +10,9 @@ import type {
 } from "../operation.ts";
 import { WRONG_TYPE } from "../error-replies.ts";
 import { hasSharedHolders, lastDeadline, lockOf } from "../locks/lock-facts.ts";
+import { delayEndOf } from "./creation.ts";
 import type { Keyspace } from "./keyspace.ts";
-import { voteRefusal } from "./port-exclusion.ts";
+import { isClosedToPorts, voteRefusal } from "./port-exclusion.ts";
 
 /**
  * Converts a relative or absolute expiry to a deadline in group time, which may be in the past. The sum
@@ -126,16 +127,23 @@ export function timeToLive(keyspace: Keyspace, operation: TimeToLiveOperation): 
 const HIDDEN_LEASE_MS_MAX: Millis = 1_000;
 
 /**
- * A script in database 0 sees a name that a Redlock port holds as existing, so it gets a lease too. Redisson sleeps
- * for that time, and no message tells it of the release, so the lease is short.
+ * A script sees a name that another port holds, or a lock in its DELAY, as existing, so it gets a lease too. Redisson
+ * sleeps for that time, and no message tells it of the release, so the lease is short.
  */
 function hiddenLeaseOf(keyspace: Keyspace, operation: TimeToLiveOperation): number | null {
-  const { db, key, unit, absolute } = operation;
-  if (db !== 0 || absolute || !keyspace.inScript || !keyspace.isHeldElsewhere(db, key)) return null;
-  const lock = keyspace.database(REDLOCK_LOCKS_DATABASE).get(key);
-  const leaseMs = lock === undefined ? Infinity : remainingMs(keyspace, lock.deadlineMs);
+  const { unit, absolute } = operation;
+  const endMs = absolute || !keyspace.inScript ? null : hiddenEndOf(keyspace, operation);
+  if (endMs === null) return null;
+  const leaseMs = remainingMs(keyspace, endMs);
   const leftMs = Math.min(leaseMs, HIDDEN_LEASE_MS_MAX);
   return unit === "ms" ? leftMs : Math.ceil(leftMs / 1000);
+}
+
+function hiddenEndOf(keyspace: Keyspace, name: TimeToLiveOperation): Millis | null {
+  const { db, key } = name;
+  if (db === 0 && keyspace.isHeldElsewhere(db, key))
+    return keyspace.database(REDLOCK_LOCKS_DATABASE).get(key)?.deadlineMs ?? Infinity;
+  return isClosedToPorts(keyspace, name) ? Infinity : delayEndOf(keyspace, name);
 }
 
 /** Returns the time until a deadline. It is 0 for a key that has expired but that no log entry has removed yet. */
