@@ -21,6 +21,7 @@ import type { Ask } from "../dispatch.ts";
 import type { FaultyWorld } from "../fault-injector.ts";
 import { TAKE, TAKE_SHA } from "../script-engine.ts";
 import { FullTenantClient } from "./full-tenant-client.ts";
+import { TrialClient } from "./trial-client.ts";
 
 const NAME = "a rejected request leaves no lock without a lease";
 
@@ -46,6 +47,7 @@ export class TenantClient {
   readonly #world: FaultyWorld;
   readonly #random: Prng;
   readonly #full: FullTenantClient;
+  readonly #trials: TrialClient;
   #isCreated = false;
   #ownKeys = 0;
   stopped = false;
@@ -54,6 +56,9 @@ export class TenantClient {
     this.#world = world;
     this.#random = random;
     this.#full = new FullTenantClient(world, random.split("full"), (ask, resolve) =>
+      this.#send(ask, resolve),
+    );
+    this.#trials = new TrialClient(world, random.split("trials"), (ask, resolve) =>
       this.#send(ask, resolve),
     );
   }
@@ -65,6 +70,7 @@ export class TenantClient {
       else if (this.#random.chance(1, 6)) this.#takeInTwoRequests();
       else this.#act();
       this.#full.act();
+      this.#trials.act();
       this.start();
     });
   }
