@@ -9,7 +9,6 @@ import type { LockAcquireOperation } from "../../src/machine/locks/lock-operatio
 import { QUEUED } from "../../src/machine/results.ts";
 import { redlockDatabase } from "../../src/server/server.ts";
 import { newEngine, shaOf } from "../script/script-fixture.ts";
-import { eventsOf } from "../support/events.ts";
 import { suite } from "../support/suite.ts";
 import { commandOf, CommandRig } from "./locks/command-rig.ts";
 import { askingAll, field, permits, SHARED, WAIT, withOptions } from "./locks/lock-rig.ts";
