@@ -21,7 +21,7 @@
  * the log record or peer message that contains it has one.
  *
  * Version 3 adds `stateBytesMax:varint` after `wallMs`, and is written only for entries that set this
- * limit. Version 4 is written only for entries that set the Redlock quorum. After `wallMs` it has
+ * limit. Version 4 is for old entries that set the Redlock quorum. After `wallMs` it has
  * `redlockQuorum:varint  hasLimit:u8  [stateBytesMax:varint]`. Version 5 is written only for entries with a `stampMs`. It
  * is like version 4, with `stampMs:varint` before the quorum, which may be 0. Version 1 is read but no longer written.
  * It has no `parts`, proposal or origins.

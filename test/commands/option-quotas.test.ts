@@ -1,5 +1,6 @@
 /** Lock options count against a tenant's LOCKS and BYTES. */
 import * as assert from "uvu/assert";
+import { FIRST_TENANT_DATABASE } from "../../src/base/limits.ts";
 import { Prng } from "../../src/base/prng.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { upgraded } from "../machine/frozen-rig.ts";
@@ -85,7 +86,8 @@ suite("commands/option quotas", (test) => {
 
   test("an upgrade shows a tenant's options, but enforces them only once its quota changes", () => {
     const node = upgraded(new Cluster(), { level: 15 }, (old) => {
-      for (const step of ["note locks 3 groups 1", "open"])
+      const fields = `database ${FIRST_TENANT_DATABASE} id 0.0 locks 3 groups 1`;
+      for (const step of ["note locks 3 groups 1", `adopt ${fields}`, "open"])
         old.apply({
           kind: "command",
           db: 0,

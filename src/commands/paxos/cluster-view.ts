@@ -97,7 +97,7 @@ export interface ClusterView {
   readonly nodes: readonly ViewNode[];
   readonly groups: readonly ViewGroup[];
   readonly tolerance: Tolerance;
-  /** The feature level that all groups use; null if only nodes of version 0.1.0 answered. */
+  /** The feature level that all groups use; null if no node reports one. */
   readonly featureLevel: number | null;
   /** Present while an upgrade is held back. All nodes support `supportedLevel`. */
   readonly upgrade?: { readonly supportedLevel: number };

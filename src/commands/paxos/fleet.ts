@@ -34,7 +34,7 @@ export interface FleetAgent extends ListedAgent {
 export interface Fleet {
   /** Agents with faults come first. */
   readonly agents: readonly FleetAgent[];
-  /** The members that are down or older than 0.13.0. Their agents may be missing. */
+  /** The members that did not reply. Their agents may be missing. */
   readonly unlistedNodes: readonly NodeId[];
 }
 
