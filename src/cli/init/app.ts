@@ -78,7 +78,7 @@ export async function app(argv: readonly string[]): Promise<void> {
   };
   let cluster: IdentityReply | undefined;
   let statefulSet: string | undefined;
-  let isOpen = false;
+  let isOpen: boolean | undefined;
   await withRequests(addressOf(options), async (request) => {
     await createUser(request);
     // A new cluster has its identity only after its first write.
@@ -128,7 +128,7 @@ export async function app(argv: readonly string[]): Promise<void> {
       `warning: the agent knows only one node, so it ${tls === undefined ? "cannot fail over" : "needs that node at its first start"}; list any others in ${directory.path(`${files}/${AGENT_CONF}`)}`,
     );
   }
-  if (isNew && isOpen)
+  if (isNew && isOpen === true)
     warn(
       "warning: the user default has no password, so a client without a login is an administrator",
     );
