@@ -29,8 +29,8 @@ const COVERAGE_ATTEMPTS = 100;
 export interface RestoreTerms {
   readonly holdMs: Millis;
   readonly floor: CounterFloor;
-  /** The ids of the clusters that are replaced. Null if the target is below `FEATURES.guardedRestore`. */
-  readonly replaces: readonly string[] | null;
+  /** The ids of the clusters that are replaced. */
+  readonly replaces: readonly string[];
 }
 
 export interface Failure {
@@ -205,15 +205,13 @@ function* loadSteps(
   yield to(groups.filter(isOther), finish);
   // The operator may be connected as the default user, whose restored permissions may not allow another step.
   const user = copy.users.get(DEFAULT_USER);
-  const last = {
+  const records = user === undefined ? [] : [named("user", DEFAULT_USER, user)];
+  yield to(groups.filter(isFirst), {
     ...finish,
-    records: user === undefined ? [] : [named("user", DEFAULT_USER, user)],
-  };
-  const { replaces } = terms;
-  yield to(
-    groups.filter(isFirst),
-    replaces === null ? last : { ...last, name: "complete", replaces },
-  );
+    name: "complete",
+    records,
+    replaces: terms.replaces,
+  });
   return counted.keys;
 }
 

@@ -13,17 +13,15 @@ import { cancelSteps, lengthenSteps, restoreSteps } from "../../src/backup/resto
 import { present } from "../../src/base/assert.ts";
 import { keySlot, KeySlots } from "../../src/base/key-slots.ts";
 import { DATABASES, FIRST_TENANT_DATABASE } from "../../src/base/limits.ts";
-import { ByteWriter } from "../../src/base/bytes.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
 import { elementOperation } from "../../src/machine/locks/pops/elements.ts";
 import type { Operation } from "../../src/machine/operation.ts";
-import { writeOperation } from "../../src/machine/operations/table.ts";
 import type { CounterFloor, LoadedRecord } from "../../src/machine/restore/fields.ts";
 import type { RestoreReport } from "../../src/machine/restore/steps.ts";
 import { HASHES } from "../../src/server/hashes.ts";
 import { encodeGroupMeta, encodeStateRow } from "../../src/wire/state-codec.ts";
-import { fakeServer, fakeSession, plan } from "../commands/fakes.ts";
+import { plan } from "../commands/fakes.ts";
 import {
   asking,
   askingAll,
@@ -140,7 +138,7 @@ function planOf(
     JSON.parse(group.read({ kind: "recovery-read" }) as string) as RestoreReport;
   const all = {
     ...{ holdMs: HOLD_MS, tokensAbove: null, force: false, forceFreeze: false, forceTokens: false },
-    ...{ oldClusterStopped: false, cluster: "new", isGuarded: true, isClosed: false, probes: [] },
+    ...{ oldClusterStopped: false, cluster: "new", probes: [] },
     ...{ reports: groups.map(read), operatorMs: NOW_MS, clocksMs: [NOW_MS], ...changes },
   };
   return planRestore({ ...copy, wallMs: COPIED_MS, countersMs: COPIED_MS }, all, {
@@ -511,20 +509,17 @@ suite("backup/restore", (test) => {
     assert.match(hold({ tenants: new Map(), longestLeaseMs: 0 }), /no lease to go by/);
   });
 
-  test("[R3] a restore refuses a cluster that has served a write, even at an older feature level", () => {
+  test("[R3] a restore refuses a cluster that has served a write", () => {
     const copy = copyOf(single());
     const begin = { name: "begin", floor: floorOf(copy, 1_000) } as const;
-    for (const level of [8, 9]) {
-      const [used] = cluster(1, { level }) as [Group];
-      used.apply(lock("k", "x", 100));
-      Object.assign(used, { level: 9 });
-      used.after(101).apply(setUser("admin"));
+    const used = single();
+    used.apply(lock("k", "x", 100));
+    used.after(101).apply(setUser("admin"));
 
-      assert.match(reasonOf(restore(copy, [used])), /has served writes/);
-      assert.match(textOf(used.apply({ kind: "recovery-step", id: "x", step: begin })), /served/);
-      used.apply({ kind: "recovery-step", id: "", step: { name: "await" } });
-      assert.equal(used.apply(lock("k", "x", 100)), OK);
-    }
+    assert.match(reasonOf(restore(copy, [used])), /has served writes/);
+    assert.match(textOf(used.apply({ kind: "recovery-step", id: "x", step: begin })), /served/);
+    used.apply({ kind: "recovery-step", id: "", step: { name: "await" } });
+    assert.equal(used.apply(lock("k", "x", 100)), OK);
     assert.match(reasonOf(restore(copy, [restored()])), /has served writes/);
   });
 
@@ -669,7 +664,6 @@ suite("backup/restore", (test) => {
       [{ tokensAbove: 0n }, null, /^tokens: .*below the copy's own tokens/],
       [{ operatorMs: NOW_MS + 300_000 }, null, /^clock: .*differ by 300 s/],
       [{ clocksMs: [NOW_MS, NOW_MS - 61_000] }, null, /^clock/],
-      [{ isGuarded: false }, null, /^target: could not confirm/],
     ];
 
     for (const [mistake, without, reason] of cases) {
@@ -689,26 +683,6 @@ suite("backup/restore", (test) => {
 
     const issued = ahead.tokenCounter + 100 * (nowMs - COPIED_MS);
     assert.ok(planned.kind === "load" && planned.floor.tokenCounter > issued);
-  });
-
-  test("[R2] the server raises a token floor from release 0.5 to the clock-based floor, and keeps a later one", () => {
-    const copy = copyOf(single());
-    const server = { ...fakeServer(), wallMicroseconds: () => BigInt(NOW_MS) * 1000n };
-    const begin = (tokenCounter: number): Operation => {
-      const floor = { tokenCounter, nextRow: 1, lockVersion: 1 };
-      return { kind: "recovery-step", id: "x", step: { name: "begin", floor } };
-    };
-    const received = (operation: Operation): unknown => {
-      const writer = new ByteWriter();
-      writeOperation(writer, operation);
-      const text = Buffer.from(writer.written()).toString("latin1");
-      const planned = plan(["PAXOS.RESTORE", "0", text], fakeSession(), server);
-      return planned.kind === "group" ? planned.operation : planned;
-    };
-    const earlier = begin(floorOf(copy, 0).tokenCounter);
-
-    assert.equal(received(begin(2 ** 35)), begin(floorOf(copy, 1_000).tokenCounter));
-    assert.equal(received(earlier), earlier);
   });
 
   test("a cancellation that one group would reject changes nothing, so the restore can be completed", () => {
@@ -732,9 +706,19 @@ suite("backup/restore", (test) => {
 
   test("a repeated restore does not close a cluster that was restored below level 9", () => {
     const copy = copyOf(single());
-    const groups = cluster(1, { level: 8 });
-    run(groups, restoreSteps(copy, { holdMs: HOLD_MS, replaces: null, floor: floorOf(copy, 0) }));
-    for (const group of groups) Object.assign(group, { level: 9 }).after(86_400_000);
+    const group = single();
+    const [groups, apply] = [[group], group.apply.bind(group)];
+    // Such a restore ended with `finish`, and recorded no replaced clusters.
+    group.apply = (...operations) =>
+      apply(
+        ...operations.map((one): Operation =>
+          one.kind === "recovery-step" && one.step.name === "complete"
+            ? { ...one, step: { ...one.step, name: "finish" } }
+            : one,
+        ),
+      );
+    run(groups, restoreSteps(copy, { holdMs: HOLD_MS, replaces: [], floor: floorOf(copy, 0) }));
+    group.after(86_400_000);
 
     assert.is(planOf(copy, groups, { holdMs: 600_000 }).kind, "already-restored");
   });

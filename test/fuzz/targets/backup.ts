@@ -26,7 +26,7 @@ const ORDER = {
   ...{ force: true, forceFreeze: true, forceTokens: true },
 };
 
-const TARGET = { cluster: "new", isGuarded: true, isClosed: true, reports: [], clocksMs: [NOW_MS] };
+const TARGET = { cluster: "new", reports: [], clocksMs: [NOW_MS] };
 
 function restore(copy: ClusterCopy): void {
   const plan = planRestore(copy, ORDER, { target: TARGET, operatorMs: NOW_MS, probes: [] });

@@ -85,7 +85,6 @@ export function startRestore(
     const target = {
       cluster: id,
       isGuarded: true,
-      isClosed: true,
       reports,
       clocksMs: [operatorMs],
     };

@@ -101,7 +101,7 @@ export class RestoreOperator {
     // The simulated nodes' own clocks are further apart than a restore accepts.
     const clocksMs = [trueMs + this.#errorsMs.nodes];
     const plan = planRestore(copy, this.#order, {
-      target: { cluster: name, isClosed: true, reports, clocksMs },
+      target: { cluster: name, reports, clocksMs },
       ...{ operatorMs: trueMs + this.#errorsMs.operator, probes: this.#probes },
     });
     if (plan.kind === "refused") return plan;

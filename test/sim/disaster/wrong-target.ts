@@ -61,7 +61,7 @@ export class WrongTarget {
   *#command(): Steps<RestoreOutcome> {
     const reports = yield* readAllSlots();
     const operatorMs = TRUE_WALL_MS + this.#cluster.events.nowMs;
-    const target = { cluster: "other", isGuarded: true, isClosed: false, reports, clocksMs: [] };
+    const target = { cluster: "other", reports, clocksMs: [] };
     const plan = planRestore(this.#copy, CAREFUL_ORDER, { target, operatorMs, probes: [] });
     if (plan.kind === "load") return yield* restoreSteps(this.#copy, plan);
     return { kind: "refused", reason: plan.kind };
