@@ -29,6 +29,7 @@ import { isError } from "../../src/base/reply.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import type { Operation } from "../../src/machine/operation.ts";
+import { frozenMachines } from "../../src/node/load-frozen.ts";
 import { newGroup, newMachine, recoverGroups } from "../../src/node/recovery.ts";
 import type { Member } from "../../src/paxos/members.ts";
 import type { GroupReplica } from "../../src/replica/group-replica.ts";
@@ -388,6 +389,7 @@ export class TestNode {
     this.boot += 1;
     this.published = [];
     this.lineage = null;
+    this.disk.openViews = 0;
     const own = new NodeScheduler(scheduler);
     this.#scheduler = own;
     this.disk.scheduler = own;
@@ -416,6 +418,7 @@ export class TestNode {
       electionTimeoutMs: 600,
       stateBytesMax: options.stateBytesMax?.[this.id] ?? NODE_STATE_BYTES_MAX,
       newMachine: (group) => newMachine(machine, group),
+      newFrozen: frozenMachines(machine.groups),
       newGroup: (seed) => newGroup(parts, seed),
       zone: options.zones?.[this.id] ?? "",
       replicas: options.replicas?.[this.id] ?? 0,
