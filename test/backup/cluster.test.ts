@@ -9,11 +9,11 @@ import type { NodeId } from "../../src/base/ids.ts";
 import { KeySlots } from "../../src/base/key-slots.ts";
 import { NO_OP } from "../../src/group/no-op.ts";
 import { BACKUP_IDLE_MS, BACKUPS_OPEN_MAX, MOVES_PAUSE_MS } from "../../src/base/limits.ts";
-import { errorReply, OK } from "../../src/base/reply.ts";
+import { OK } from "../../src/base/reply.ts";
 import { CommandFailed, Unavailable } from "../../src/cli/output/complain.ts";
 import { incompleteRestore } from "../../src/cluster/status/restore-status.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
-import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
+import { FEATURE_LEVEL, LEAST_FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
 import { moveOperation } from "../../src/machine/moves/move-steps.ts";
 import type { Operation } from "../../src/machine/operation.ts";
@@ -153,18 +153,6 @@ suite(
 
       assert.ok(keysOf(copyOf(world, [first, ...others])).includes(key));
       assert.not.ok(keysOf(copyOf(world, [early, ...others])).includes(key));
-    });
-
-    test("a backup's error says so if a leader runs an older release", async () => {
-      const world = readyWorld({ featureLevels: { 2: FEATURES.backup - 1 } });
-      world.until("node 2 leads group 1", () => world.node(2).leads(1) && world.allLed());
-      world.pass(200);
-      world.node(2).core.admin.request = (_, sink) => sink.resolve(errorReply("ERR unknown"));
-
-      const failure = await failureOf(backupBytes(world, 1));
-
-      assert.not.instance(failure, Unavailable);
-      assert.match(failure.message, "node 2 leads a group and runs a release before 0.5.0");
     });
 
     test("a backup that begins during a leadership transfer continues at the next leader", () => {
@@ -450,16 +438,13 @@ suite(
       assert.ok(record(9e14).every((wallMs) => wallMs > 5 && wallMs <= world.clock.wallMs()));
     });
 
-    test("a backup works while an upgrade is held, but its time is not logged", async () => {
-      const held = FEATURES.backup - 1;
-      const world = readyWorld({ heldLevels: { 1: held, 2: held, 3: held } });
+    test("a backup works while the cluster is at the level of the previous release", async () => {
+      const world = readyWorld({ featureLevels: { 3: LEAST_FEATURE_LEVEL } });
       const keys = fill(world, 20);
 
       const copy = await backUp(world, 1);
 
-      assert.equal([keysOf(copy), copy.level], [keys, held]);
-      const reply = world.answered(world.node(1).admin("paxos.backup", "done", "5"));
-      assert.match(textOf(reply), "PAXOS.UPGRADE");
+      assert.equal([keysOf(copy), copy.level], [keys, LEAST_FEATURE_LEVEL]);
     });
 
     test("a copy of a surviving node is dated to the cluster's start if one group has no log entry", () => {

@@ -6,14 +6,20 @@ import * as assert from "uvu/assert";
 import { CopyError } from "../../src/backup/copy.ts";
 import { BackupEncoder } from "../../src/backup/file-format.ts";
 import { BackupReader } from "../../src/backup/file-reader.ts";
+import { present } from "../../src/base/assert.ts";
 import { crc32c } from "../../src/base/crc32c.ts";
+import type { StoredRow } from "../../src/base/ports.ts";
+import { mergedRows } from "../../src/base/stored-rows.ts";
 import { readCopy } from "../../src/cli/backup/read-copy.ts";
 import { copySummary } from "../../src/cli/backup/summary.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
+import type { Entry } from "../../src/machine/entry.ts";
+import { REPLAY_FLOOR } from "../../src/machine/frozen-machine.ts";
 import type { StateRow } from "../../src/machine/state.ts";
 import { HASHES } from "../../src/server/hashes.ts";
 import { encodeBlock } from "../../src/wire/row-blocks.ts";
-import { encodeGroupMeta, encodeStateRow } from "../../src/wire/state-codec.ts";
+import { encodeEntry } from "../../src/wire/entry-codec.ts";
+import { decodeStateRow, encodeGroupMeta, encodeStateRow } from "../../src/wire/state-codec.ts";
 import { frozenMachines } from "../../src/node/load-frozen.ts";
 import { command } from "../cluster/split/split-world.ts";
 import { newMachine, setNx } from "../replica/world.ts";
@@ -29,6 +35,22 @@ const HEADER = {
 
 const WALL_MS = Date.UTC(2027, 0, 2, 3, 4, 5);
 
+function stateAfter(id: number, entry: Entry): { meta: Uint8Array; rows: readonly StateRow[] } {
+  const members = [{ id: 1, voter: true, address: "10.0.0.1:16379" }];
+  if (entry.level >= REPLAY_FLOOR) {
+    const machine = newMachine(id, 2);
+    machine.apply(entry, 7);
+    const { meta, changed } = machine.checkpoints.take();
+    return { meta: encodeGroupMeta({ machine: meta, members }), rows: changed };
+  }
+  // The golden file has the memory limit of a single group.
+  const frozen = frozenMachines(1)(id);
+  frozen.apply(encodeEntry(entry), 7, () => false);
+  const { meta, rows } = frozen.takeChanges(members);
+  const stored = [...mergedRows<StoredRow>([], rows)];
+  return { meta, rows: stored.map(({ bytes }) => present(decodeStateRow(bytes), "a row")) };
+}
+
 /** The frames of a backup of two groups, with a lock in each, a tenant and a script. */
 function frames(
   groups: readonly number[] = [0, 1],
@@ -38,20 +60,21 @@ function frames(
   const encoder = new BackupEncoder();
   const all = [encoder.begin(header)];
   for (const id of groups) {
-    const machine = newMachine(id, 2);
     const operations = [
       setNx(id === 0 ? "b" : "a", "owner", 30_000 * (id + 1)),
       { kind: "script-load", sha: "0".repeat(40), body: "return 1", tenant: 0 } as const,
       ...(id === 0 ? [command(["tenant", "set", "orders", "note", "lease", "9000"])] : []),
     ];
-    machine.apply({ ...machine.gapEntry(), level: 8, nowMs: 500, operations }, 7);
-    const checkpoint = machine.checkpoints.take();
-    const members = [{ id: 1, voter: true, address: "10.0.0.1:16379" }];
-    const meta = encodeGroupMeta({ machine: checkpoint.meta, members });
-    const rows = checkpoint.changed.map((row) => ({
-      row: row.row,
-      bytes: encodeStateRow(change(row)),
-    }));
+    const entry = {
+      level: Math.min(header.level, FEATURE_LEVEL),
+      nowMs: 500,
+      wallMs: 0,
+      operations,
+      proposal: null,
+      origins: [],
+    };
+    const { meta, rows: written } = stateAfter(id, entry);
+    const rows = written.map((row) => ({ row: row.row, bytes: encodeStateRow(change(row)) }));
     all.push(encoder.group({ id, appliedIndex: 7, wallMs: WALL_MS + id, meta }));
     all.push(encoder.rows(id, encodeBlock(rows)));
   }
@@ -72,8 +95,8 @@ suite("backup/file", (test) => {
   const file = Buffer.from(golden("backup-v1/two-groups", () => Buffer.concat(frames())));
 
   test("a file with valid checksums and an invalid tenant or document is rejected with a reason", () => {
-    const changed = (change: (row: StateRow) => StateRow): string =>
-      errorOf(Buffer.concat(frames([0, 1], HEADER, change)));
+    const changed = (change: (row: StateRow) => StateRow, level = FEATURE_LEVEL): string =>
+      errorOf(Buffer.concat(frames([0, 1], { ...HEADER, level }, change)));
     const withoutDatabase = (row: StateRow): StateRow =>
       "texts" in row
         ? { ...row, texts: row.texts.map((text) => text.replace("database", "x")) }
@@ -91,6 +114,7 @@ suite("backup/file", (test) => {
     );
     for (const text of ["{", "null"])
       assert.match(changed(asMap(text)), /^the data has valid checksums, but is malformed \(.+\)$/);
+    assert.match(changed(asMap("{"), HEADER.level), /^the data of group 0 is damaged: /);
   });
 
   test("format 1 has its golden bytes, and they can be read in pieces of any size", () => {

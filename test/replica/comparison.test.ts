@@ -9,7 +9,6 @@ import { OK } from "../../src/base/reply.ts";
 import { viewCluster } from "../../src/commands/paxos/cluster-view.ts";
 import { stopObstacle } from "../../src/commands/paxos/stop-check.ts";
 import { NO_OP } from "../../src/group/no-op.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import { READ_VERSION } from "../../src/router/lock-version.ts";
 import { suite } from "../support/suite.ts";
 import type { ClusterOptions, TestNode } from "./cluster-world.ts";
@@ -106,35 +105,32 @@ suite("replica comparison", (test) => {
     assert.is(one.group(0).machine.digest(), evidence);
   });
 
-  test("[Q3] the bound locks of a quarantined node end, unless they are resumed or its release keeps their clients", () => {
-    for (const isOlder of [false, true]) {
-      const featureLevels = isOlder ? { 2: FEATURES.quarantinedSessions - 1 } : {};
-      // The second group keeps the node from falling silent.
-      const { world, one, two, three } = start({ featureLevels, groups: 2 });
-      world.answered(one.admin("paxos.prefer", "node", "1"));
-      world.until("node 1 leads both groups", () => one.leads(1));
-      const names = ["0 left", "0 resumed", "0 healthy"];
-      const [, id = ""] = names.map((name) => {
-        const client = new LockClient(name === "0 healthy" ? three : two);
-        world.answered(client.ask(acquire(name, "me", { bind: true, ttlMs: 0 })));
-        return client.id();
-      });
-      const holders = () =>
-        names.map((key) => world.answered(one.read(0, { kind: "get", db: 0, key })));
-      plant(two, skipsTokens(1));
-      grants(world, one);
-      world.until("node 2 is quarantined", () => quarantined(world).includes(2));
-      assert.equal(
-        world.nodes.map(({ sessionLosses }) => sessionLosses),
-        [0, 1, 0],
-      );
+  test("[Q3] the bound locks of a quarantined node end, unless they are resumed", () => {
+    // The second group keeps the node from falling silent.
+    const { world, one, two, three } = start({ groups: 2 });
+    world.answered(one.admin("paxos.prefer", "node", "1"));
+    world.until("node 1 leads both groups", () => one.leads(1));
+    const names = ["0 left", "0 resumed", "0 healthy"];
+    const [, id = ""] = names.map((name) => {
+      const client = new LockClient(name === "0 healthy" ? three : two);
+      world.answered(client.ask(acquire(name, "me", { bind: true, ttlMs: 0 })));
+      return client.id();
+    });
+    const holders = () =>
+      names.map((key) => world.answered(one.read(0, { kind: "get", db: 0, key })));
+    plant(two, skipsTokens(1));
+    grants(world, one);
+    world.until("node 2 is quarantined", () => quarantined(world).includes(2));
+    assert.equal(
+      world.nodes.map(({ sessionLosses }) => sessionLosses),
+      [0, 1, 0],
+    );
 
-      world.pass(one.core.timings.sessionTimeoutMs);
-      assert.equal(holders(), ["me", "me", "me"]);
-      assert.is(world.answered(new LockClient(three).resume(id)), id);
-      world.pass(one.core.timings.sessionTimeoutMs);
-      assert.equal(holders(), [isOlder ? "me" : null, "me", "me"]);
-    }
+    world.pass(one.core.timings.sessionTimeoutMs);
+    assert.equal(holders(), ["me", "me", "me"]);
+    assert.is(world.answered(new LockClient(three).resume(id)), id);
+    world.pass(one.core.timings.sessionTimeoutMs);
+    assert.equal(holders(), [null, "me", "me"]);
   });
 
   test("a quarantined replica refuses reads and writes at once, and names the reason", () => {
@@ -337,15 +333,14 @@ suite("replica comparison", (test) => {
     assert.equal(quarantined(world), [2]);
   });
 
-  test("PAXOS.VERIFY rejects bad arguments, and a cluster with an older node", () => {
-    const { world, one } = start({ featureLevels: { 3: 10 } });
+  test("PAXOS.VERIFY rejects bad arguments", () => {
+    const { world, one } = start();
     const verify = (...args: string[]) =>
       textOf(world.answered(one.admin("paxos.verify", ...args)));
 
     assert.match(verify("7", "0"), "no group 7");
     for (const cursor of ["-1", "", "1e3", "9".repeat(17)])
       assert.match(verify("0", cursor), "integers");
-    assert.match(verify("0", "0"), "feature level 11");
   });
 
   for (let seed = 0; seed < 6; seed += 1) {

@@ -58,9 +58,8 @@ suite("replica/early-answers", (test) => {
     }
   });
 
-  test("the leader replies if it has five voters, a lease, an older peer or a held level", () => {
-    const older = [{ featureLevels: { 3: 11 } }, { heldLevels: { 1: 11, 2: 11, 3: 11 } }];
-    for (const options of [{ nodes: 5 }, { leases: [1] }, ...older]) {
+  test("the leader replies if it has five voters or a lease", () => {
+    for (const options of [{ nodes: 5 }, { leases: [1] }]) {
       const { trips, two } = start(options);
       assert.is(trips(two.write(0, setNx("k", "owner"))), 2, JSON.stringify(options));
       assert.is(two.group(0).early.count, 0);

@@ -3,7 +3,6 @@ import * as assert from "uvu/assert";
 import { ByteWriter } from "../../src/base/bytes.ts";
 import { FORWARD_BATCH_REQUESTS_MAX, FORWARDED_OPERATIONS_MAX } from "../../src/base/limits.ts";
 import { NO_LEADER_IN_TIME, TOO_MANY_IN_FLIGHT } from "../../src/group/error-replies.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
 import { encodePeerBody } from "../../src/wire/peer-codec.ts";
 import { batchLength } from "../../src/wire/peer-messages.ts";
 import { suite } from "../support/suite.ts";
@@ -11,8 +10,6 @@ import type { TestNode } from "./cluster-world.ts";
 import { ClusterWorld, textOf } from "./cluster-world.ts";
 import type { Answer } from "./world.ts";
 import { get } from "./world.ts";
-
-const OLDER_LEVEL = FEATURES.forwardBatches - 1;
 
 function increments(node: TestNode, count: number): Answer[] {
   return Array.from({ length: count }, () =>
@@ -40,11 +37,6 @@ function deafen(node: TestNode): () => void {
   return () => {
     node.received = received;
   };
-}
-
-function handOver(world: ClusterWorld, to: TestNode): void {
-  if (!to.leads(0)) world.answered(world.leader(0).admin("paxos.handover", "0", `${to.id}`));
-  world.until("the successor leads", () => to.leads(0));
 }
 
 function ready(options: Parameters<typeof ClusterWorld.ready>[0] = {}) {
@@ -119,25 +111,6 @@ suite("replica/forward-batches", (test) => {
     assert.equal(lengthsOf(origin, "forward"), [FORWARD_BATCH_REQUESTS_MAX, 2]);
     assert.equal(lengthsOf(leader, "forwarded"), [FORWARD_BATCH_REQUESTS_MAX, 2]);
   });
-
-  for (const [name, options] of [
-    ["runs an older release", { featureLevels: { 1: OLDER_LEVEL } }],
-    ["holds the feature level", { heldLevels: { 1: OLDER_LEVEL } }],
-  ] as const) {
-    test(`a node that ${name} receives no batch`, () => {
-      const { world } = ready(options);
-      const [older, newer] = [world.node(1), world.node(2)];
-      handOver(world, older);
-      for (const answer of increments(newer, 3)) world.answered(answer);
-      handOver(world, newer);
-
-      const replies = increments(older, 3).map((answer) => world.answered(answer));
-
-      assert.equal(replies, [4, 5, 6]);
-      assert.equal(lengthsOf(newer, "forward"), [1, 1, 1]);
-      assert.equal(lengthsOf(newer, "forwarded"), [1, 1, 1]);
-    });
-  }
 
   test("a resend skips the answered requests of a batch, and runs no write twice", () => {
     const { world, leader, origin } = ready();

@@ -390,18 +390,24 @@ suite("replica/checkpoints", (test) => {
       world.finishDisk();
     };
 
-    remove(0, most - 1);
-    assert.is(world.storage.checkpoints.length, before);
-    remove(most - 1, most);
+    remove(0, most / 2);
+    let removed = most / 2;
+    for (; removed < most && world.storage.checkpoints.length === before; removed += 1)
+      remove(removed, removed + 1);
 
     assert.is(world.storage.checkpoints.length, before + 1);
     const rows = [...(world.storage.checkpoints.at(-1)?.rows ?? [])];
-    assert.is(rows.filter(({ bytes }) => bytes === null).length, most);
+    assert.is(rows.filter(({ bytes }) => bytes === null).length, removed);
+    // The changed rows are those of the deletion log, to which the last removal may have added one.
+    const weight = rows.length - removed + removed / CHECKPOINT_REMOVED_PER_ROW;
+    assert.ok(weight >= CHECKPOINT_ROWS && weight <= CHECKPOINT_ROWS + 1, String(weight));
   });
 
   test("an idle node eventually checkpoints everything and empties its log", () => {
     const world = World.ready();
     world.write(0, setNx("a", "v"));
+    // Group 1 would otherwise need another entry to reach the feature level of group 0.
+    world.finishDisk();
     world.write(1, setNx("b", "v"));
     world.finishDisk();
 
