@@ -13,26 +13,27 @@ suite(
   "upgrade/crashed-clusters",
   (test) => {
     for (const { name, nodes, absent, locks, queries, replies } of recordedClusters()) {
-      test(`${name}: a majority serves the same holders, waiters and tokens, and the last node catches up`, async () => {
+      test(`${name}: a majority, and then every node, serves the same holders, waiters and tokens`, async () => {
         const members = [...nodes, ...absent].sort((left, right) => left - right);
         const options = { ids: members, args: ["--groups", "2"], doors: ["redlock"] } as const;
         await withUnstartedCluster(options, async (cluster, scratch) => {
           unpackCluster(name, scratch);
-          // The majority includes the node with the shortest log.
-          const late = absent[0] ?? nodes[1] ?? 0;
-          await cluster.start(members.filter((id) => id !== late));
+          // Of three nodes none can be spared, because their checkpoints still list a removed fourth member.
+          const late = nodes.length > 3 ? nodes.slice(1, 2) : [];
+          await cluster.start(nodes.filter((id) => !late.includes(id)));
           await assertLocks(await cluster.node(1).client(), locks);
 
           // An empty node must list the recorded addresses of the initial members, or else join.
-          if (absent.length > 0) await cluster.startJoining(late, nodes);
-          else await cluster.start([late]);
+          for (const id of absent) await cluster.startJoining(id, nodes);
+          await cluster.start(late);
 
           await untilLevel(cluster, FEATURE_LEVEL);
           await cluster.untilWell();
-          const client = await cluster.node(late).client();
-          await assertLocks(client, locks);
-          assert.equal(await answers(portsOf(cluster, late), queries), replies);
-          await assertSuccessors(client, locks);
+          for (const id of members) {
+            await assertLocks(await cluster.node(id).client(), locks);
+            assert.equal(await answers(portsOf(cluster, id), queries), replies);
+          }
+          await assertSuccessors(await cluster.node(1).client(), locks);
           await assertEqualReplicas(cluster);
         });
       });

@@ -57,8 +57,10 @@ function contentsOf({ digest: _, locks, ...counts }: GroupState): unknown {
   const plain: unknown = JSON.parse(JSON.stringify(locks), (_key, value: MapReply | null) =>
     value?.kind === "map" ? Object.fromEntries(value.entries) : value,
   );
-  const [, listed] = plain as [number, unknown[]];
-  return { ...counts, locks: listed.map((lock) => JSON.stringify(lock, LOCK_FIELDS)).sort() };
+  const [, listed] = plain as [number, { key: string }[]];
+  // The migration turns a Redlock vote into a lock. `serve.e2e.ts` reads the votes.
+  const recorded = listed.filter(({ key }) => !key.endsWith(":vote"));
+  return { ...counts, locks: recorded.map((lock) => JSON.stringify(lock, LOCK_FIELDS)).sort() };
 }
 
 const digestOf = ({ digest }: GroupState): string => digest;
