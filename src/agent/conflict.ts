@@ -13,8 +13,8 @@ export function conflictOf(
   const hasChanged = !isConfirmed || !isIdentityConfirmed;
   if (choice.own === null || (!hasChanged && targets.some(({ isOwn }) => isOwn))) return null;
   const configured = targets.filter(({ isConfigured }) => isConfigured);
-  const others = configured.flatMap(({ cluster }) =>
-    cluster === null || choice.mayBeOwn(cluster) ? [] : cluster,
+  const others = configured.flatMap(({ lastAnswer }) =>
+    lastAnswer === null || choice.mayBeOwn(lastAnswer.cluster) ? [] : lastAnswer.cluster,
   );
   const other = isIdentityConfirmed ? others.at(0) : { name: "", identity };
   if (other === undefined) return null;

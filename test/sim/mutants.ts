@@ -2138,7 +2138,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "an agent resumes its streams in a restored cluster [S1]",
-    file: "agent/links.ts",
+    file: "agent/cluster-guard.ts",
     find: "this.#owner.clusterChanged();",
     replace: "",
     flags: ["--agents=restore", "--reads=quorum"],
@@ -2159,8 +2159,8 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "an agent does not dial the nodes that it has learnt",
-    file: "agent/links.ts",
-    find: "addresses.learn(nodes)) this.#arrange();",
+    file: "agent/learning.ts",
+    find: "addresses.learn(nodes)) targets.arrange();",
     replace: "addresses.learn(nodes)) addresses.confirm();",
     flags: ["--agents=turnover", "--reads=quorum"],
   },
