@@ -413,7 +413,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a hold whose session is ending is renewed",
     file: "machine/locks/release.ts",
-    find: "if (isHoldEnding(keyspace, holder)) return HOLD_ENDING;",
+    find: "if (isHoldEnding(holder)) return HOLD_ENDING;",
     replace: "",
     scenario: { file: SWEEP, title: "BIND under one fault" },
   },
@@ -427,14 +427,14 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a hold whose session is ending is confirmed",
     file: "machine/locks/sessions.ts",
-    find: "return session.deadlineMs !== 0;",
+    find: "return session !== null && session.deadlineMs !== 0;",
     replace: "return false;",
     scenario: { file: SWEEP, title: "BIND under one fault" },
   },
   {
     title: "LOCK.CHECK overtakes the proposed end of a session",
     file: "replica/leader-reads.ts",
-    find: "if (machine.sawBoundHold && this.#proposals.endsSessions) return true;",
+    find: "if (machine.checkedHold && this.#proposals.endsSessions) return true;",
     replace: "",
     scenario: { file: "router/bound-grant.test.ts", title: "follows the end of a session" },
   },
@@ -661,7 +661,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a transaction is done though a watched key has changed",
     file: "machine/transaction.ts",
-    find: "if (watched.some(hasChanged)) return NIL_ARRAY;",
+    find: "if (watched.length > 0 && hasChanged(keyspace, watched)) return NIL_ARRAY;",
     replace: "if (watched.length > 1) return NIL_ARRAY;",
   },
   {
@@ -1280,8 +1280,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a wait that others end goes on behind the answer",
     file: "router/lock-request.ts",
-    find: "    this.#sendWithdrawal(givesUp",
-    replace: "    this.#answer(null);\n    this.#sendWithdrawal(givesUp",
+    find: "    this.#sendWithdrawal(isGivenUp",
+    replace: "    this.#answer(null);\n    this.#sendWithdrawal(isGivenUp",
     flags: ["--lock-clients=12"],
   },
   {
@@ -1750,8 +1750,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a restore takes over a serving cluster that holds no key",
     file: "machine/restore/steps.ts",
-    find: "return isUnused(keyspace);",
-    replace: "return isEmpty(keyspace);",
+    find: "if (!isUnused(keyspace)) return errors.GROUP_IN_USE;",
+    replace: "if (!isEmpty(keyspace)) return errors.GROUP_IN_USE;",
     known: "mutant-13",
     runs: 150,
     flags: RESTORE,
@@ -1946,8 +1946,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a write runs after a later write of its stream [S4]",
     file: "machine/receipts/named-commands.ts",
-    find: "isOvertaken(known, name, marks) ? errors.OVERTAKEN : host.execute(operation)",
-    replace: "host.execute(operation)",
+    find: "if (isOvertaken(known, name, marks)) reply",
+    replace: "if (false) reply",
     flags: RESENDS,
   },
   {
