@@ -9,7 +9,7 @@ import { findPodAt } from "../kubernetes/members.ts";
 import { CommandFailed, UsageError, warn } from "../output/complain.ts";
 import { APP_AGENT_PORT, APP_COMMAND, APP_LIMITS, SUGGESTED_AGENT_PORT } from "../own-commands.ts";
 import { loadProcessConfiguration, ownNumber, splitOptions } from "../own-options.ts";
-import { AGENT_CONF, agentUnit, agentUnitFiles, IDENTITY_DIRECTIVE } from "./agent-units.ts";
+import { AGENT_CONF, IDENTITY_DIRECTIVE } from "./agent-units.ts";
 import {
   APP_NAME,
   appDirectory,
@@ -20,7 +20,6 @@ import {
   passwordRule,
   PROMETHEUS,
   URL_FILE,
-  withFollowing,
   withIdentity,
 } from "./client-files.ts";
 import { ADMIN, CLUSTER_FILE } from "./cluster.ts";
@@ -91,23 +90,15 @@ export async function app(argv: readonly string[]): Promise<void> {
   const path = directory.path(files);
   const port = configuredPort(directory, files);
   const hasNewIdentity = recordIdentity(directory, files, cluster, addresses);
-  const script = `${files}/install.sh`;
-  const isOutdated =
-    !directory.has(`${files}/${agentUnit(name)}.socket`) ||
-    (hasNewIdentity &&
-      !(directory.has(script) && directory.read(script).includes(IDENTITY_DIRECTIVE)));
-  if (isOutdated) regenerateUnits(directory, name);
   if (statefulSet !== undefined) {
     process.stdout.write(kubernetesAdvice(name, statefulSet, directory.shellPath(files)));
     return;
   }
   const done = isNew
     ? `Created the application ${name}.`
-    : isOutdated
-      ? `The application ${name} has new units and a new install.sh; the earlier ones end in .old.`
-      : `The agent of ${name} now has this cluster's identity.`;
+    : `The agent of ${name} now has this cluster's identity.`;
   const lines =
-    isNew || isOutdated || hasNewIdentity
+    isNew || hasNewIdentity
       ? [
           `${done} Install ${path} on each of its machines:`,
           `  scp -r ${directory.shellPath(files)} HOST: && ssh -t HOST sudo sh ${files}/install.sh`,
@@ -192,20 +183,6 @@ function portAdvice(directory: Directory, files: string): string[] {
   return [
     `${rival} has the same port. To give this application its own, first set "port ${free}" in ${directory.path(`${files}/${AGENT_CONF}`)}, and the same port in ${directory.path(`${files}/${URL_FILE}`)}.`,
   ];
-}
-
-/** Upgrades a directory of an earlier release. The replaced files are kept, because they may have been edited. */
-function regenerateUnits(directory: Directory, name: string): void {
-  const files = appDirectory(name);
-  const secrets = ["password", "ca.pem"].filter((file) => directory.has(`${files}/${file}`));
-  const units = agentUnitFiles(name, configuredPort(directory, files), secrets);
-  for (const path of Object.keys(units).map((file) => `${files}/${file}`)) {
-    if (directory.has(path) && !directory.has(`${path}.old`)) directory.move(path, `${path}.old`);
-  }
-  const file = `${files}/${AGENT_CONF}`;
-  if (directory.has(file))
-    directory.update(files, { [AGENT_CONF]: withFollowing(directory.read(file)) });
-  directory.update(files, units);
 }
 
 /** `paxlock init` gives a new CA and new addresses only to the applications in its own directory. */

@@ -93,15 +93,10 @@ export interface Application {
   readonly agentPort: number;
 }
 
-/** Adds `follow-nodes` to an agent's configuration, unless that sets it already or has no TLS. */
-export function withFollowing(configuration: string): string {
-  if (/^\s*follow-nodes\s/im.test(configuration) || !/^\s*address\s.*rediss:/im.test(configuration))
-    return configuration;
-  return `${configuration}
+const FOLLOWING = `
 # The agent learns of new nodes from the cluster. Turn this off behind NAT or a tunnel.
 follow-nodes yes
 `;
-}
 
 const IDENTITY_LINE = new RegExp(`^[ \\t]*${IDENTITY_DIRECTIVE}[ \\t].*$`, "im");
 
@@ -134,7 +129,8 @@ user ${name}
 requirepass-file password`
     : `# The application logs in itself, with the URL in the file "${URL_FILE}". If you set user and
 # requirepass-file here, every process that can reach the port or socket gets that login.`;
-  return withFollowing(`# The agent of the application ${name}. "paxlock help agent" explains the options.
+  const hasTls = addresses.some((address) => address.startsWith("rediss:"));
+  return `# The agent of the application ${name}. "paxlock help agent" explains the options.
 paths-relative-to config-file
 
 # The application connects to this port on localhost, without TLS.
@@ -143,7 +139,7 @@ port ${agentPort}
 address ${addresses.join(",")}
 ${hasCa ? "tls-ca-cert-file ca.pem\n" : ""}
 ${login}
-`);
+${hasTls ? FOLLOWING : ""}`;
 }
 
 export function appFiles({ name, password, addresses, ca, agentPort }: Application): Files {
