@@ -6,7 +6,7 @@ import type { AddressList } from "./address-list.ts";
 import type { Vote } from "./cluster-choice.ts";
 import { ClusterChoice } from "./cluster-choice.ts";
 import { conflictOf } from "./conflict.ts";
-import type { Link, LinkedStream } from "./link.ts";
+import type { NodeLink, LinkedStream } from "./link.ts";
 import type { AgentPorts, Conflict } from "./ports.ts";
 import type { Target } from "./target.ts";
 import { TIERS } from "./target.ts";
@@ -21,7 +21,7 @@ const NO_MAJORITY =
 
 export interface GuardOwner<Stream extends LinkedStream> {
   /** Returns the link for new streams, which stays open. */
-  current(): Link<Stream> | null;
+  current(): NodeLink<Stream> | null;
   /** All further links lead to another cluster than the earlier ones. */
   clusterChanged(): void;
 }
@@ -72,7 +72,7 @@ export class ClusterGuard<Stream extends LinkedStream> {
   }
 
   /** Call this for each status of a link. It may close that link. */
-  check(target: Target<Stream>, link: Link<Stream>): void {
+  check(target: Target<Stream>, link: NodeLink<Stream>): void {
     const [{ cluster, status }, choice] = [link, this.#choice];
     if (cluster === null || cluster.identity === "")
       // A node that is still joining may not know its cluster.

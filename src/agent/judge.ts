@@ -4,10 +4,10 @@
  * is busy, because a move would add the unanswered commands to the cluster's work a second time.
  */
 import type { Millis } from "../base/ids.ts";
-import type { Link, LinkedStream } from "./link.ts";
+import type { NodeLink, LinkedStream } from "./link.ts";
 
 type AnyLink = Pick<
-  Link<LinkedStream>,
+  NodeLink<LinkedStream>,
   "status" | "silentMs" | "heardAtMs" | "probedAtMs" | "roundTripMs" | "busyUntilMs" | "observedMs"
 >;
 

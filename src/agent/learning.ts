@@ -1,7 +1,7 @@
 /** Learns the addresses of a cluster's nodes from the lists that they announce. */
 import type { AddressList } from "./address-list.ts";
 import type { NodesFrame } from "./frames.ts";
-import type { Link, LinkedStream } from "./link.ts";
+import type { NodeLink, LinkedStream } from "./link.ts";
 import type { TargetList } from "./target-list.ts";
 
 /** Prefers the list of the `current` link. Nodes notice a change at different times, so their lists are not mixed. */
@@ -9,7 +9,7 @@ export function learnAddresses<Stream extends LinkedStream>(
   addresses: AddressList,
   targets: TargetList<Stream>,
   clusterName: string,
-  current: Link<Stream> | null,
+  current: NodeLink<Stream> | null,
 ): void {
   if (!addresses.followsNodes) return;
   const open = targets.open();

@@ -5,7 +5,7 @@
  */
 import type { Millis } from "../base/ids.ts";
 import { AGENT_OUTAGE_MS } from "../base/limits.ts";
-import type { Link } from "./link.ts";
+import type { NodeLink } from "./link.ts";
 import type { Stream } from "./stream.ts";
 
 export const OUTAGE_TEXT =
@@ -27,7 +27,7 @@ export class Outage {
   #servedSinceMs: Millis = Infinity;
 
   /** Returns true if the outage begins or ends. Only a node's report begins it, so that a delay alone closes nothing. */
-  update(open: readonly Link<Stream>[], nowMs: Millis): boolean {
+  update(open: readonly NodeLink<Stream>[], nowMs: Millis): boolean {
     const wasActive = this.isActive;
     const heard = open.filter((link) => link.silentMs(nowMs) < SILENT_MS);
     const isServed = heard.some((link) => link.canServe(nowMs));
@@ -41,7 +41,7 @@ export class Outage {
 }
 
 /** Returns the streams that should leave their nodes when an outage begins, before their requests time out there. */
-export function stalledStreams(open: readonly Link<Stream>[], nowMs: Millis): Stream[] {
+export function stalledStreams(open: readonly NodeLink<Stream>[], nowMs: Millis): Stream[] {
   const stalledMs = Math.max(
     ...open.map((link) => link.silentMs(nowMs) + (link.status?.stalledMs ?? 0)),
   );
@@ -59,7 +59,7 @@ export function stalledStreams(open: readonly Link<Stream>[], nowMs: Millis): St
 /** Ends the waits that are over. `delayed` has the streams that wait for the cluster, each with the time since when. */
 export function endWaits(
   delayed: Map<Stream, Millis>,
-  open: readonly Link<Stream>[],
+  open: readonly NodeLink<Stream>[],
   nowMs: Millis,
 ): void {
   const link = open.find((one) => one.isLeaderless && one.silentMs(nowMs) < SILENT_MS);

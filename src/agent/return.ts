@@ -1,7 +1,7 @@
 /** Decides when an agent leaves a working node for one that it prefers. The delays keep it from flapping. */
 import type { Millis } from "../base/ids.ts";
 import { firstPlausible, isClearlyNearer } from "./distance.ts";
-import type { Link, LinkedStream } from "./link.ts";
+import type { NodeLink, LinkedStream } from "./link.ts";
 
 /** The preferred node must first work for a random time in this range, so that its agents do not all arrive at once. */
 const DELAY_MS = { least: 10_000, most: { nearer: 20_000, equal: 60_000 } };
@@ -9,7 +9,7 @@ const DELAY_MS = { least: 10_000, most: { nearer: 20_000, equal: 60_000 } };
 /** For this long after its first choice, an agent takes a nearer node at once, unless that link has failed it. */
 const START_MS: Millis = 10_000;
 
-export class Return<Each extends Pick<Link<LinkedStream>, "distance">> {
+export class Return<Each extends Pick<NodeLink<LinkedStream>, "distance">> {
   /** A move disturbs nothing until the agent has had a stream. */
   hasStreams = false;
   readonly #random: () => number;

@@ -3,7 +3,7 @@
  * node after another. When none is left, it takes the error from the current one.
  */
 import type { Millis } from "../base/ids.ts";
-import type { Link } from "./link.ts";
+import type { NodeLink } from "./link.ts";
 import type { Stream } from "./stream.ts";
 
 /** After a node has turned a stream away, other streams try it last for this long. */
@@ -13,15 +13,15 @@ const AVOIDED_MS: Millis = 1_000;
 const SEARCH_MS: Millis = 2_000;
 
 export interface Nodes {
-  readonly current: Link<Stream>;
+  readonly current: NodeLink<Stream>;
   /** Returns the links to ready nodes that respond, in the order of preference. */
-  usable(): readonly Link<Stream>[];
+  usable(): readonly NodeLink<Stream>[];
   /** Returns the links that may become usable. Null means an address that has not replied yet. */
-  possible(): readonly (Link<Stream> | null)[];
+  possible(): readonly (NodeLink<Stream> | null)[];
 }
 
 export interface Placement {
-  readonly link: Link<Stream>;
+  readonly link: NodeLink<Stream>;
   /** False if a full node must return its error. */
   readonly mayOverflow: boolean;
 }
@@ -29,9 +29,9 @@ export interface Placement {
 /** Returns null if the stream should wait, and ask again. */
 export function place({ search }: Stream, nodes: Nodes, nowMs: Millis): Placement | null {
   const { current } = nodes;
-  const isAvoided = ({ fullAtMs }: Link<Stream>): boolean => nowMs - fullAtMs < AVOIDED_MS;
+  const isAvoided = ({ fullAtMs }: NodeLink<Stream>): boolean => nowMs - fullAtMs < AVOIDED_MS;
   if (search === null && !isAvoided(current)) return { link: current, mayOverflow: true };
-  const isUntried = (link: Link<Stream> | null): boolean =>
+  const isUntried = (link: NodeLink<Stream> | null): boolean =>
     search?.fullNodes.includes(link?.status?.node ?? 0) !== true;
   const untried = [current, ...nodes.usable()].filter(isUntried);
   const link = untried.find((one) => !isAvoided(one)) ?? untried[0];

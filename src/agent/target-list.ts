@@ -1,7 +1,7 @@
 /** The targets of an agent, in the order of `preference.ts`. */
 import type { Millis } from "../base/ids.ts";
 import type { AddressList } from "./address-list.ts";
-import type { Link, LinkedStream } from "./link.ts";
+import type { NodeLink, LinkedStream } from "./link.ts";
 import type { AgentPorts } from "./ports.ts";
 import { inOrderOfPreference } from "./preference.ts";
 import { Target, TIERS } from "./target.ts";
@@ -23,8 +23,8 @@ export class TargetList<Stream extends LinkedStream> {
   }
 
   /** Returns the links that can carry streams. Duplicates come last. */
-  open(): Link<Stream>[] {
-    const [distinct, duplicates]: [Link<Stream>[], Link<Stream>[]] = [[], []];
+  open(): NodeLink<Stream>[] {
+    const [distinct, duplicates]: [NodeLink<Stream>[], NodeLink<Stream>[]] = [[], []];
     for (const { state, isDuplicate } of this.#all)
       if (state.kind === "own") (isDuplicate ? duplicates : distinct).push(state.link);
     return distinct.concat(duplicates);
@@ -59,7 +59,7 @@ export class TargetList<Stream extends LinkedStream> {
   }
 
   /** Retires the unlisted targets once a listed one works, or if the agent has no cluster, and drops those not in use. */
-  retireUnlisted(current: Link<Stream> | null, hasCluster: boolean, nowMs: Millis): void {
+  retireUnlisted(current: NodeLink<Stream> | null, hasCluster: boolean, nowMs: Millis): void {
     const unlisted = this.#all.filter(({ tier }) => tier === TIERS.unlisted);
     if (unlisted.length === 0) return;
     const hasSuccessor = this.#all.some(
@@ -81,7 +81,7 @@ export class TargetList<Stream extends LinkedStream> {
   }
 
   /** Marks all links to a node but one as duplicates. Within a tier, a link that is in use has precedence. */
-  markDuplicates(current: Link<Stream> | null): void {
+  markDuplicates(current: NodeLink<Stream> | null): void {
     const precedence = (target: Target): number =>
       2 * target.tier - Number(target.isInUse(current));
     const nodes = new Set<string>();

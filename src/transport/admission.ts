@@ -10,7 +10,7 @@ import { Rivals } from "./copy-check.ts";
 import type { Check } from "./dialing.ts";
 import type { Acquaintance, Identity, Refusal } from "./handshake.ts";
 import { refusalOf, splitRoleOf } from "./handshake.ts";
-import type { Link } from "./link.ts";
+import type { PeerLink } from "./link.ts";
 import { refuseNewcomer } from "./probe.ts";
 import { isInitialMember, provesReplacement, refuseReplaced } from "./replacement.ts";
 import type { TransportTiming } from "./timing.ts";
@@ -37,7 +37,9 @@ export interface Acquaintances {
 interface AdmissionHost {
   readonly acquaintances: Acquaintances;
   /** Returns undefined unless `node` is a peer. The address is null for a node that is not a member yet. */
-  peer(node: NodeId): { readonly address: string | null; readonly link: Link | null } | undefined;
+  peer(
+    node: NodeId,
+  ): { readonly address: string | null; readonly link: PeerLink | null } | undefined;
   isRemoved(node: NodeId): boolean;
   /** See {@link Identity.isServing}. */
   isServing(): boolean;

@@ -11,14 +11,14 @@ import type { NodeId } from "../base/ids.ts";
 import type { DialOutcome } from "./dialing.ts";
 import type { Identity, Refusal } from "./handshake.ts";
 import { duplicateRefusal } from "./handshake.ts";
-import type { Link } from "./link.ts";
+import type { PeerLink } from "./link.ts";
 import type { TransportTiming } from "./timing.ts";
 
 /** Tracks other processes that claim a peer's id while a link to that peer is open. */
 export class Rivals {
   readonly #silentTicks: number;
   /** The age of the link when another process first appeared. */
-  readonly #since = new WeakMap<Link, { readonly session: string; readonly ticks: number }>();
+  readonly #since = new WeakMap<PeerLink, { readonly session: string; readonly ticks: number }>();
 
   constructor({ silentTicks }: TransportTiming) {
     this.#silentTicks = silentTicks;
@@ -28,7 +28,7 @@ export class Rivals {
    * Returns a refusal if another process with the same data directory is already linked, or else null. An open link may
    * be left over from a crashed machine. Only a link that outlasts its timeout proves a copy.
    */
-  refusalOf(self: NodeId, other: Identity, link: Link | null): Refusal | null {
+  refusalOf(self: NodeId, other: Identity, link: PeerLink | null): Refusal | null {
     if (link === null) return null;
     const { session, site, address, incarnation } = link.other;
     // A cloned machine can have the host name and the listening address of the original.

@@ -30,13 +30,13 @@ export interface LinkOptions {
   readonly queueBytesMax: number;
   readonly tickMs: Millis;
   readonly silentTicks: number;
-  /** Never called after {@link onClosed}, nor from within {@link Link.send}. */
+  /** Never called after {@link onClosed}, nor from within {@link PeerLink.send}. */
   readonly onBody: (body: Uint8Array) => void;
-  /** Called once with the reason when the link closes, unless {@link Link.end} closed it. */
+  /** Called once with the reason when the link closes, unless {@link PeerLink.end} closed it. */
   readonly onClosed: (reason: string) => void;
 }
 
-export class Link {
+export class PeerLink {
   readonly other: Identity;
   readonly dialled: string | null;
   readonly place: string;

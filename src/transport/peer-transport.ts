@@ -40,7 +40,7 @@ import type { Check, DialOptions, DialOutcome } from "./dialing.ts";
 import { Dial } from "./dialing.ts";
 import type { Identity, Refusal } from "./handshake.ts";
 import { isWrongAddress, logAnswer, logDial } from "./handshake-log.ts";
-import { Link } from "./link.ts";
+import { PeerLink } from "./link.ts";
 import type { PeerListener } from "./listener.ts";
 import type { Lookup } from "./lookup.ts";
 import { fixedLookup, sharedLookup } from "./lookup.ts";
@@ -354,7 +354,7 @@ export class PeerTransport implements Transport {
     for (const answer of this.#answers) answer.abort();
     this.#answers.clear();
     for (const probe of this.#probes) probe.abort();
-    const links: Link[] = [];
+    const links: PeerLink[] = [];
     for (const peer of this.#peers.values()) {
       peer.stopDialing();
       if (peer.link === null) continue;
@@ -420,13 +420,13 @@ export class PeerTransport implements Transport {
   }
 
   /** Disconnects a peer that is no longer acceptable. It learns the reason in its next handshake. */
-  #expel(peer: Peer, link: Link): void {
+  #expel(peer: Peer, link: PeerLink): void {
     this.#closeLink(peer, link);
     if (peer.address === null) this.#peers.delete(peer.id);
     else this.#dialSoon(peer);
   }
 
-  #closeLink(peer: Peer, link: Link): void {
+  #closeLink(peer: Peer, link: PeerLink): void {
     peer.link = null;
     peer.downSinceMs = performance.now();
     link.end(this.#timing.closeMs);
@@ -464,7 +464,7 @@ export class PeerTransport implements Transport {
       this.#handler?.disconnected(peer.id);
     }
     const place = dialled ?? placeOf(socket);
-    const link: Link = new Link({
+    const link: PeerLink = new PeerLink({
       socket,
       other,
       dialled,
@@ -500,7 +500,7 @@ export class PeerTransport implements Transport {
   }
 
   /** In a rolling restart, DNS may still have the peer's earlier IP address when this node starts again. */
-  #rememberIp(peer: Peer, { ip }: Link): void {
+  #rememberIp(peer: Peer, { ip }: PeerLink): void {
     if (ip === undefined || !needsDns(peer.address ?? "")) return;
     const { acquaintances } = this.#options;
     const known = acquaintances.get(peer.id);
@@ -509,7 +509,7 @@ export class PeerTransport implements Transport {
       acquaintances.remember(peer.id, { ...known, ip }, () => undefined);
   }
 
-  #lost(peer: Peer, link: Link, reason: string): void {
+  #lost(peer: Peer, link: PeerLink, reason: string): void {
     if (peer.link !== link || this.#closing !== null) return;
     peer.link = null;
     peer.downSinceMs = performance.now();

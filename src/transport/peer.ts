@@ -2,7 +2,7 @@
 import { performance } from "node:perf_hooks";
 import { formatEndpoint, parseEndpoint } from "../base/address.ts";
 import type { Millis, NodeId } from "../base/ids.ts";
-import type { Link } from "./link.ts";
+import type { PeerLink } from "./link.ts";
 import type { RouteHost, RouteSource } from "./route.ts";
 import { isDialable, needsDns, Route } from "./route.ts";
 
@@ -25,7 +25,7 @@ export class Peer {
   readonly id: NodeId;
   /** Null for a node that is not among the peers yet. It is dialled only when it asks to be dialled back. */
   address: string | null;
-  link: Link | null = null;
+  link: PeerLink | null = null;
   /** The address that the peer listed for itself in its last accepted handshake. */
   announced = "";
   /** The route to `address` comes first. All routes are idle while there is a link. */

@@ -4,7 +4,7 @@
  * it could, which is the worst that a frozen node can do later.
  */
 import type { AgentFrame, OpenFrame, OutFrame, TieFrame } from "../../src/agent/frames.ts";
-import type { Link } from "../../src/agent/link.ts";
+import type { NodeLink } from "../../src/agent/link.ts";
 import type { Pipe } from "../../src/agent/ports.ts";
 import type { StreamOwner } from "../../src/agent/stream.ts";
 import { Stream } from "../../src/agent/stream.ts";
@@ -325,7 +325,7 @@ class ModelRun {
     return new Stream(owner as unknown as StreamOwner, PIPE, 0);
   }
 
-  #createLink(): Link<Stream> {
+  #createLink(): NodeLink<Stream> {
     const link = {
       streams: { delete: ignore },
       heardAtMs: 0,
@@ -337,7 +337,7 @@ class ModelRun {
         this.#node = new ModelNode(this, this.#nodes, frame);
       },
     };
-    return link as unknown as Link<Stream>;
+    return link as unknown as NodeLink<Stream>;
   }
 }
 
