@@ -10,7 +10,7 @@
 import { LOCK_TOGETHER_MARGIN_MS, LOCK_TOGETHER_MAX } from "../../src/base/limits.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
 import type { Entry } from "../../src/machine/entry.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
+import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
 import type { Acquisition, LockMode } from "../../src/machine/locks/lock-operation.ts";
 import { isNxRequest } from "../../src/machine/locks/polling/nx-request.ts";
 import type { Operation } from "../../src/machine/operation.ts";
@@ -100,7 +100,7 @@ export class LockMachineTwin {
   begin({
     nowMs,
     wallMs,
-    level = 0,
+    level = FEATURE_LEVEL,
   }: Pick<Entry, "nowMs" | "wallMs"> & { readonly level?: number }): void {
     this.#level = Math.max(this.#level, level);
     this.#appliedMs = nowMs;
