@@ -9,7 +9,7 @@ import { isRedlockDatabase } from "../machine/namespace.ts";
 import type { CopyPart, NamespaceContents } from "./copy.ts";
 
 /** A BIND lock lasts for `--session-timeout` plus `--session-grace`. A copy does not record them, so these are the defaults. */
-const BOUND_LEASE_MS = 5_000 + 1_000;
+const BOUND_LEASE_MS = 5_000 + 3_000;
 
 interface Counts {
   keys: number;

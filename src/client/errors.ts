@@ -92,7 +92,7 @@ const LOSS_TEXT: Readonly<Record<LossReason, string>> = {
   "lease-over": "it could not be renewed before its lease ended",
   broken: "it was broken",
   "not-holder": "it was broken, released or overwritten, or it expired",
-  "session-over": "its connection was down for longer than the session's grace period",
+  "session-over": "no check succeeded within the session's grace period",
   "client-closed": "the client was closed",
   "max-hold": "it reached its maximum hold time",
   resigned: "the leader resigned",

@@ -27,11 +27,8 @@ import { withdraw } from "./withdraw.ts";
 export interface Granted extends LeaseSpan {
   /** In the order of the keys. */
   readonly tokens: readonly bigint[];
-  /**
-   * For a bound lock, the dedicated connection whose session holds it, and when the request was sent on it. A renewal
-   * does not change that time, because it may have gone to another node.
-   */
-  readonly session: { readonly line: WaitLine; readonly sentMs: number } | null;
+  /** For a bound lock, the dedicated connection whose session holds it. */
+  readonly session: { readonly line: WaitLine } | null;
 }
 
 /** The longest wait of one attempt. A longer wait takes several attempts. */
@@ -176,14 +173,13 @@ export class LockRequest {
           if (isTemporary(thrown) && clock.nowMs() < this.#endMs) return null;
           throw thrown;
         });
-        if (granted !== null && bind)
-          return { ...granted, session: { line, sentMs: answer.sentMs } };
+        if (granted !== null && bind) return { ...granted, session: { line } };
         if (granted !== null) {
           lines.give(line);
           return granted;
         }
         await this.#onDenied();
-        // A wait also ends early when its session expires, for example.
+        // Below feature level 18, a wait also returns nil when its session expires, for example.
         const leftMs = this.#endMs - clock.nowMs();
         const askedMs = Math.min(WAIT_MS_MAX, this.#endMs - answer.sentMs);
         if (leftMs <= Math.max(EARLY.ms, askedMs * EARLY.ratio)) this.#deny();

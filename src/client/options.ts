@@ -51,8 +51,8 @@ export interface ClientOptions {
   /** The maximum number of requests that queue for a dedicated connection. @default 1024 */
   readonly maxQueuedWaits?: number;
   /**
-   * The servers' `--session-grace` in ms: how long a bound lock outlives its connection. A lower value is safe, but a
-   * higher one is not. @default 1000
+   * The longest time in ms for which the client relies on a bound lock after a check. It never relies on more than the
+   * servers' `--session-grace`, which it reads from them. @default Infinity
    */
   readonly sessionGraceMs?: number;
   /**
@@ -159,6 +159,7 @@ export function clientSettings(options: ClientOptions): ClientSettings {
   }
   const nodes = addresses.map(nodeAddress);
   const login = nodes.find((node) => node.login !== undefined)?.login ?? {};
+  const { sessionGraceMs = Infinity } = options;
   return {
     endpoints: nodes.map(({ endpoint }) => endpoint),
     username: options.username ?? login.username,
@@ -173,7 +174,8 @@ export function clientSettings(options: ClientOptions): ClientSettings {
     connectTimeoutMs: whole("connectTimeoutMs", options.connectTimeoutMs ?? 2_000, { min: 1 }),
     maxWaitConnections: whole("maxWaitConnections", options.maxWaitConnections ?? 64, { min: 1 }),
     maxQueuedWaits: whole("maxQueuedWaits", options.maxQueuedWaits ?? 1024, { min: 0 }),
-    sessionGraceMs: whole("sessionGraceMs", options.sessionGraceMs ?? 1_000, { min: 0 }),
+    sessionGraceMs:
+      sessionGraceMs === Infinity ? Infinity : whole("sessionGraceMs", sessionGraceMs, { min: 0 }),
     driftRatio: ratio(options.driftRatio ?? 0.01),
   };
 }

@@ -1,31 +1,32 @@
 /**
- * Keeps the session of a bound lock alive, and resumes it on another node if the connection breaks.
+ * Keeps the session of a bound lock, and resumes it on another node if its connection fails.
  *
- * The client treats the session like a lease: after a reply, the session is valid for its grace period, counted from
- * the time that the request was sent.
- *
- * A partitioned node keeps responding even though the other nodes expire its sessions after `--session-timeout`. The
- * client therefore also sends requests that need a majority, and switches to another node when those stop succeeding.
+ * [L19] The client treats the session like a lease. A successful LOCK.CHECK promises one grace period, counted from the
+ * time at which it was sent. Nothing else does, because a node that is cut off keeps its connections open.
  */
-import type { Endpoint } from "../base/address.ts";
+import { UNREPORTED_SESSION_GRACE_MS } from "../base/limits.ts";
 import type { Acquisition } from "./acquisition.ts";
 import { Alarm, pause } from "./clock.ts";
 import type { LossReason } from "./errors.ts";
-import { classify, isSessionEnding, NoAnswer } from "./failures.ts";
+import { classify, isSessionEnding } from "./failures.ts";
 import { localDeadlineMs } from "./lease.ts";
 import type { RawReply } from "./link.ts";
+import { readNumber } from "./replies.ts";
 import { LinkedAbort, whenAborted } from "./signals.ts";
 import type { Tools } from "./tools.ts";
 import type { WaitLine } from "./wait-line.ts";
 
 interface Session {
   readonly line: WaitLine;
-  /** When the granted request was sent on this line. */
-  readonly sentMs: number;
   readonly lost: (reason: LossReason) => void;
 }
 
+type Call = (args: readonly string[]) => Promise<RawReply>;
+
 const RETRY_MS = 20;
+
+/** Frequent checks leave most of the grace period for a pause or a failover. */
+const CHECKS_PER_GRACE = 6;
 
 export class SessionKeeper {
   /** Resolves when the session has been confirmed for the first time, or is lost. */
@@ -36,28 +37,28 @@ export class SessionKeeper {
   readonly #stop = new AbortController();
   readonly #end: Alarm;
   #endMs: number;
-  /** When the session's node was last known to reach a majority. */
-  #majorityMs: number;
-  /** When the last successful check was sent. At any node, it promises a grace period. */
-  #checkedMs: number;
-  /** The node whose last majority check has failed or is still in flight. */
-  #suspect: Endpoint | null = null;
-  #checking: Endpoint | null = null;
+  /** The grace period that the session's node has last reported. */
+  #graceMs: number;
+  /** False once the session's current node has rejected the question. */
+  #reportsGrace = true;
+  /** When the latest successful check was sent. */
+  #checkedMs = -Infinity;
 
   constructor(acquisition: Acquisition, session: Session) {
     const { clock, settings } = acquisition.tools;
     this.#tools = acquisition.tools;
     this.#acquisition = acquisition;
     this.#session = session;
-    this.#majorityMs = this.#checkedMs = session.sentMs;
+    this.#graceMs = Math.min(settings.sessionGraceMs, UNREPORTED_SESSION_GRACE_MS);
     // Until the first confirmation, this is only a timeout: the program has not received the lock yet.
-    this.#endMs = clock.nowMs() + settings.sessionGraceMs;
+    this.#endMs = clock.nowMs() + settings.requestTimeoutMs;
     this.#end = new Alarm(clock, () => this.#lose("session-over"));
     this.#end.set(this.#endMs);
     this.confirmed = new Promise((resolve) => {
       whenAborted(this.#stop.signal, resolve);
-      void this.#run(resolve);
+      void this.#checkOnSession(resolve);
     });
+    void this.confirmed.then(async () => this.#checkElsewhere());
   }
 
   remainingMs(): number {
@@ -83,108 +84,101 @@ export class SessionKeeper {
     this.stop();
   }
 
-  async #run(onConfirmed: () => void): Promise<void> {
-    const { clock, dialer, settings } = this.#tools;
+  get #intervalMs(): number {
+    const { attemptTimeoutMs } = this.#tools.settings;
+    return Math.max(RETRY_MS, Math.min(this.#graceMs / CHECKS_PER_GRACE, attemptTimeoutMs / 3));
+  }
+
+  /** Checks on the session's own connection. A failure closes it, and the next round resumes the session elsewhere. */
+  async #checkOnSession(onConfirmed: () => void): Promise<void> {
+    const { clock, dialer } = this.#tools;
     const { line } = this.#session;
-    const intervalMs = Math.min(settings.sessionGraceMs, settings.attemptTimeoutMs) / 3;
-    while (!this.#stop.signal.aborted) {
-      let pauseMs = intervalMs;
+    while (!this.#isStopped()) {
+      let pauseMs = Infinity;
       try {
-        await this.#keepAlive();
-        onConfirmed();
+        if (await this.#connectAndCheck()) onConfirmed();
       } catch (thrown) {
         const failure = classify(thrown);
         if (failure.retry === "never") this.#lose("session-over");
         // Trying the next node is urgent, so there is no backoff.
-        pauseMs = Math.min(intervalMs, Math.max(RETRY_MS, dialer.pauseMs(0, failure)));
+        pauseMs = Math.max(RETRY_MS, dialer.pauseMs(0, failure));
       }
       const wake = new LinkedAbort(this.#stop.signal, line.disconnected);
-      await pause(clock, pauseMs, wake.signal);
+      await pause(clock, Math.min(pauseMs, this.#intervalMs), wake.signal);
       wake.unlink();
     }
   }
 
-  async #keepAlive(): Promise<void> {
-    const { clock, settings } = this.#tools;
+  /** Returns true if the program may rely on the lock. */
+  async #connectAndCheck(): Promise<boolean> {
+    const { clock } = this.#tools;
     const { line } = this.#session;
-    const isStale = (): boolean => clock.nowMs() - this.#majorityMs >= settings.attemptTimeoutMs;
-    if (isStale() && line.endpoint === this.#suspect) line.failOver("is cut off from the others");
     const how = await line.connect();
     if (how === "new") this.#lose("session-over");
-    if (this.#stop.signal.aborted) return;
-    if (how === "resumed") [this.#majorityMs, this.#suspect] = [-Infinity, null];
+    if (this.#isStopped()) return false;
+    if (how === "resumed") this.#reportsGrace = true;
+    const call: Call = async (args) => line.call(args, line.timeoutMs);
     const sentMs = clock.nowMs();
-    if (isStale()) {
-      await this.#checkTokens(async (args) => line.call(args, this.remainingMs()));
-      this.#majorityMs = sentMs;
-    } else {
-      void this.#checkMajority();
-      await line
-        .call(["PING"], Math.max(settings.sessionGraceMs / 3, 10))
-        .catch((thrown: unknown) => {
-          // A rate limit error also proves that the connection is open.
-          if (classify(thrown).retry !== "later") throw thrown;
-        });
-      if (this.#majorityMs === -Infinity) throw new NoAnswer("the session is ending", false);
-    }
-    if (this.#isStopped()) return;
-    line.resetTimeout();
-    this.#countFrom(sentMs);
+    const [graceMs, replies] = await Promise.all([this.#askGrace(call), this.#checkTokens(call)]);
+    if (this.#isStopped()) return false;
+    line.resetTimeout(clock.nowMs() - sentMs);
+    this.#graceMs = Math.min(graceMs, this.#tools.settings.sessionGraceMs);
+    // A first check that a failover has delayed promises too little to start the work.
+    const isFirst = this.#checkedMs === -Infinity;
+    const isSpent = this.#graceMs > 0 && clock.nowMs() - sentMs > this.#graceMs / 2;
+    if (isFirst && isSpent && !replies.includes(0)) return false;
+    this.#count(replies, sentMs);
+    return true;
   }
 
-  #countFrom(sentMs: number): void {
-    const { settings } = this.#tools;
-    const span = { sentMs, remainingMs: settings.sessionGraceMs };
-    this.#endMs = localDeadlineMs(span, settings.driftRatio);
-    this.#end.set(this.#endMs);
-  }
-
-  /**
-   * Checks that the node reaches a majority. Uses the shared connection, so that a slow reply cannot delay the
-   * keep-alive.
-   */
-  async #checkMajority(): Promise<void> {
+  /** While the session's connection is slow, checks at any node. The cluster keeps the session of a silent node for a while. */
+  async #checkElsewhere(): Promise<void> {
     const { clock, requester } = this.#tools;
-    const { line } = this.#session;
-    const { endpoint, disconnected } = line;
-    if (endpoint === null || endpoint === this.#checking) return;
-    this.#checking = this.#suspect = endpoint;
-    const sentMs = clock.nowMs();
-    let isSuspect = false;
-    try {
-      await this.#checkTokens(async (args) => requester.probe(endpoint, args));
-      if (endpoint === line.endpoint) this.#majorityMs = Math.max(this.#majorityMs, sentMs);
-    } catch (thrown) {
-      isSuspect = classify(thrown).retry !== "later";
-      // Each connection has its own signal, and a later one has already resumed the session.
-      if (isSessionEnding(thrown) && line.disconnected === disconnected) this.#rescue();
+    const { signal } = this.#stop;
+    const { keys } = this.#acquisition;
+    while (!this.#isStopped()) {
+      await pause(clock, this.#intervalMs, signal);
+      if (this.#isStopped() || clock.nowMs() - this.#checkedMs < this.#graceMs / 3) continue;
+      const sentMs = clock.nowMs();
+      const options = { keys, signal, attemptMs: this.#intervalMs, timeoutMs: this.remainingMs() };
+      const answer = await requester
+        .send("checking", async (call) => this.#checkTokens(call).catch(nullIfEnding), options)
+        .catch(() => null);
+      if (Array.isArray(answer?.reply)) this.#count(answer.reply, sentMs);
     }
-    if (this.#checking === endpoint) this.#checking = null;
-    if (this.#suspect === endpoint && !isSuspect) this.#suspect = null;
   }
 
-  /**
-   * Resumes a session that the cluster is ending. If one address leads to several nodes, the checks have succeeded at
-   * another node than the session's, so the replies to PING since the last of them promise nothing.
-   */
-  #rescue(): void {
-    if (this.#isStopped()) return;
-    this.#majorityMs = -Infinity;
-    this.#countFrom(this.#checkedMs);
-    this.#session.line.failOver("has lost its sessions");
+  /** Asks with every check, because the operator may change the setting. */
+  async #askGrace(call: Call): Promise<number> {
+    try {
+      if (this.#reportsGrace)
+        return readNumber("LOCK.SESSION", await call(["LOCK.SESSION", "GRACE"]));
+    } catch (thrown) {
+      if (classify(thrown).retry !== "never") throw thrown;
+      this.#reportsGrace = false;
+    }
+    return UNREPORTED_SESSION_GRACE_MS;
   }
 
-  /** Checks that the keys are still held. A lock without a lease has no renewal that would reveal a missed break. */
-  async #checkTokens(call: (args: readonly string[]) => Promise<RawReply>): Promise<void> {
+  async #checkTokens(call: Call): Promise<RawReply[]> {
     const acquisition = this.#acquisition;
-    const sentMs = this.#tools.clock.nowMs();
-    const replies = await Promise.all(
+    return Promise.all(
       acquisition.keys.map(async (key) =>
         call(["LOCK.CHECK", key, String(acquisition.token(key))]),
       ),
     );
-    if (replies.includes(0)) this.#lose("not-holder");
+  }
+
+  /** Counts the replies to the checks that were sent at `sentMs`. */
+  #count(replies: readonly RawReply[], sentMs: number): void {
+    this.check();
+    if (replies.some((reply) => reply !== 1)) this.#lose("not-holder");
+    if (this.#isStopped()) return;
     this.#checkedMs = Math.max(this.#checkedMs, sentMs);
+    const span = { sentMs: this.#checkedMs, remainingMs: this.#graceMs };
+    this.#endMs = localDeadlineMs(span, this.#tools.settings.driftRatio);
+    this.#end.set(this.#endMs);
+    this.check();
   }
 
   #isStopped(): boolean {
@@ -197,4 +191,10 @@ export class SessionKeeper {
     this.endSession();
     this.#session.lost(reason);
   }
+}
+
+/** The node works, so the client must not leave it. Only resuming the session helps. */
+function nullIfEnding(thrown: unknown): null {
+  if (isSessionEnding(thrown)) return null;
+  throw thrown;
 }

@@ -167,8 +167,11 @@ export type LockPlan =
       /** Runs before the operation. Omitted if the user may access every key and the cluster has no tenants. */
       readonly check?: TicketCheck;
     }
-  /** LOCK.SESSION: replies with the session id. `resume` is the id of a session to take over, or null. */
-  | { readonly kind: "lock-session"; readonly resume: string | null }
+  /**
+   * LOCK.SESSION: replies with the session id, or with the grace period if it `asksGrace`. `resume` is the id of a session
+   * to take over, or null.
+   */
+  | { readonly kind: "lock-session"; readonly resume: string | null; readonly asksGrace?: true }
   /** LOCK.DEADLOCKS: runs both operations in every group. `merge` receives the results in group order. */
   | {
       readonly kind: "lock-deadlocks";

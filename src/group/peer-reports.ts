@@ -32,6 +32,8 @@ export interface NodeReport {
   readonly hasLinks: boolean;
   /** The node's memory limit for keys and values. */
   readonly stateBytesMax: number;
+  /** The node's `--session-grace`. Undefined if its release is below the feature level `reportedGrace`. */
+  readonly sessionGraceMs?: Millis | undefined;
   /** The request rates of tenants, encoded by `server/tenants/tenant-rates.ts`. */
   readonly tenantDemand: string;
   /** The counters of `cluster/status/activity.ts`, or an empty string. */
@@ -82,6 +84,7 @@ export class PeerReports {
       tlsAddress: fields.get("tls-address") ?? "",
       hasLinks: fields.has("has-links"),
       stateBytesMax: stateBytesMax > 0 ? stateBytesMax : Infinity,
+      sessionGraceMs: fields.has("session-grace") ? Number(fields.get("session-grace")) : undefined,
       tenantDemand: fields.get("tenant-demand") ?? "",
       activity: fields.get("activity") ?? "",
       fingerprints: fields.get("fingerprints") ?? "",
@@ -215,6 +218,8 @@ export function reportMessage(report: NodeReport): AdminMessage {
   if (report.clients !== null) args.push("clients", encodeClientReport(report.clients));
   args.push("tls-address", report.tlsAddress);
   if (report.hasLinks) args.push("has-links", "1");
+  if (report.sessionGraceMs !== undefined)
+    args.push("session-grace", String(report.sessionGraceMs));
   if (tenantDemand !== "") args.push("tenant-demand", tenantDemand);
   if (report.activity !== "") args.push("activity", report.activity);
   if (report.fingerprints !== "") args.push("fingerprints", report.fingerprints);

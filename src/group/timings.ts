@@ -28,7 +28,7 @@ export const DEFAULT_TIMINGS = {
   /** A snapshot transfer is aborted if it makes no progress for this long. */
   snapshotPatienceMs: 5_000,
   /** How long a session outlives its connection. */
-  sessionGraceMs: 1_000,
+  sessionGraceMs: 3_000,
   /** The sessions of a node end if the node is silent for this long. */
   sessionTimeoutMs: 5_000,
   /** How long a PAXOS.* command waits for other nodes. */

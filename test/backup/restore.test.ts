@@ -701,7 +701,7 @@ suite("backup/restore", (test) => {
     old.acquire("k", "x", { ttlMs: 0, bind: true, delayMs: 500 });
 
     assert.is(old.machine.inspect.longestLease(2_000), 2_500);
-    assert.is(longestKnownLease(copyOf(old)), 6_500);
+    assert.is(longestKnownLease(copyOf(old)), 8_500);
   });
 
   test("a repeated restore does not close a cluster that was restored below level 9", () => {

@@ -323,6 +323,10 @@ export class FakeCluster {
         answer(this.routes(link.node));
         return;
       case "LOCK.SESSION":
+        if (key === "GRACE") {
+          answer(1_000);
+          return;
+        }
         if (key === "RESUME") link.session = owner;
         else {
           this.#sessions += 1;

@@ -622,11 +622,11 @@ suite("client/lock: error policy", (test) => {
     });
   });
 
-  test("a rate-limited keep-alive does not end a bound lock", async () => {
-    await withClient({ sessionGraceMs: 150 }, async ({ cluster, client }) => {
+  test("a rate-limited check does not end a bound lock", async () => {
+    await withClient({}, async ({ cluster, client }) => {
       const lock = await client.acquire("a", { bind: true, ttlMs: 0 });
-      cluster.fate = first(Infinity, "PING", rateLimit);
-      await until("several keep-alives", () => cluster.sent("PING").length > 10);
+      cluster.fate = first(1, "LOCK.CHECK", rateLimit);
+      await until("several checks", () => cluster.sent("LOCK.CHECK").length > 10);
 
       assert.is(lock.signal.aborted, false);
     });
@@ -1119,7 +1119,7 @@ suite("client/lock: giving up", (test) => {
 suite("client/lock: bound to the connection", (test) => {
   const bound = { bind: true, ttlMs: 0 } as const;
 
-  test("a bound lock needs no lease, and its connection sends keep-alives", async () => {
+  test("a bound lock needs no lease, and its connection sends checks", async () => {
     const times = { sessionGraceMs: 150, attemptTimeoutMs: 1_000 };
     await withClient(times, async ({ cluster, client }) => {
       const lock = await client.acquire("a", bound);
@@ -1127,7 +1127,7 @@ suite("client/lock: bound to the connection", (test) => {
 
       assert.is(lock.signal.aborted, false);
       assert.ok(lock.remainingMs <= 150);
-      assert.ok(cluster.sent("PING").length >= 4);
+      assert.ok(cluster.sent("LOCK.CHECK").length >= 4);
       assert.is(cluster.sent("LOCK.RENEW").length, 0);
       assert.is(await lock.release(), true);
     });
@@ -1139,11 +1139,11 @@ suite("client/lock: bound to the connection", (test) => {
       const [opened] = cluster.sent("LOCK.SESSION");
       assert.is(opened?.node, 0);
       cluster.kill(0);
-      await until("it is back", () => cluster.sent("LOCK.CHECK").length === 1);
+      await until("it is back", () => cluster.sent("LOCK.CHECK").some(({ node }) => node === 1));
       await sleep(500);
 
       assert.is(lock.signal.aborted, false);
-      assert.is(cluster.sent("LOCK.SESSION")[1]?.args[1], "RESUME");
+      assert.is(cluster.sent("LOCK.SESSION").find(({ node }) => node === 1)?.args[1], "RESUME");
     });
   });
 
@@ -1169,7 +1169,9 @@ suite("client/lock: bound to the connection", (test) => {
         cutOff.has(node) && args[0]?.startsWith("LOCK.") === true
           ? { error: "CLUSTERDOWN no leader" }
           : "answered";
-      await until("it is at the other node", () => cluster.sent("LOCK.CHECK").length > 0);
+      await until("it is at the other node", () =>
+        cluster.sent("LOCK.CHECK").some(({ node }) => node === 1),
+      );
       await sleep(600);
       assert.is(lock.signal.aborted, false);
 

@@ -398,6 +398,8 @@ const VECTORS: readonly (readonly [string, unknown])[] = [
   ["lock.session resume 12", notSession("12")],
   [`lock.session resume ${SESSION.toUpperCase()}`, notSession(SESSION.toUpperCase())],
   ["lock.session resume", SYNTAX],
+  ["lock.session grace", { kind: "lock-session", resume: null, asksGrace: true }],
+  [`lock.session grace resume ${SESSION}`, SYNTAX],
   [`lock.session ${SESSION}`, SYNTAX],
   ["lock.acquire k o 1 seq x", SYNTAX],
   ["lock.acquire k o 1 token 1", "ERR TOKEN requires SEQ in this command"],

@@ -443,7 +443,7 @@ suite("config/load", (test) => {
     assert.is(configuration.electionTicksMax, 20);
     assert.is(configuration.leaderLeaseMs, 600);
     assert.is(configuration.requestTimeoutMs, 5_000);
-    assert.is(configuration.sessionGraceMs, 1_000);
+    assert.is(configuration.sessionGraceMs, 3_000);
     assert.is(configuration.sessionTimeoutMs, 5_000);
   });
 

@@ -98,7 +98,7 @@ suite("replica/read-order", (test) => {
       const late: (() => void)[] = [];
       peerRequests.received = (...message) =>
         void late.push(() => peerRequests.received(...message));
-      forwards.received = () => undefined;
+      Object.assign(forwards, { received: () => undefined });
       const send = connect(follower);
       const read = send(get("k"));
       let write = when === "before" ? send(set("k", "new")) : null;

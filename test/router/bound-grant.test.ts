@@ -107,6 +107,24 @@ suite("router/bound-grant", (test) => {
     assert.is(leader.group(0).machine.appliedIndex, appliedIndex + 1);
   });
 
+  test("[L19] a node promises the shortest grace period of all nodes, also while that node is down", () => {
+    const { world, leader, node } = start();
+    assert.is(leader.core.locks.sessions.promisedGraceMs, GRACE_MS);
+
+    Object.assign(node.core.timings, { sessionGraceMs: 200 });
+    world.until("it has reported", () => leader.core.locks.sessions.promisedGraceMs === 200);
+    node.kill();
+    world.pass(1_000);
+
+    assert.is(leader.core.locks.sessions.promisedGraceMs, 200);
+  });
+
+  test("[L19] a node promises only a second while a node of an older release may end sessions", () => {
+    const { leader } = start({ heldLevels: { 1: FEATURES.reportedGrace - 1 } });
+
+    assert.is(leader.core.locks.sessions.promisedGraceMs, 1_000);
+  });
+
   test("[L19] LOCK.CHECK follows the end of a session that is not committed yet", () => {
     const { world, leader, client } = start();
     const answer = client.ask(acquire("0k", "first", BOUND));

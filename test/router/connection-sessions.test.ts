@@ -160,8 +160,8 @@ suite("router/connection-sessions", (test) => {
 
     client.close();
 
-    const tookMs = isFreed(world, "0k", 3_000);
-    assert.ok(tookMs >= 1_000 && tookMs < 1_300, `${tookMs} ms`);
+    const tookMs = isFreed(world, "0k", 5_000);
+    assert.ok(tookMs >= 3_000 && tookMs < 3_300, `${tookMs} ms`);
   });
 
   test("a client that comes back in time, on any node, keeps its locks and its place", () => {
@@ -367,7 +367,7 @@ suite("router/connection-sessions", (test) => {
     lost.kill();
 
     const tookMs = isFreed(world, "0k", 12_000);
-    assert.ok(tookMs > 5_000 && tookMs < 8_000, `${tookMs} ms`);
+    assert.ok(tookMs > 7_000 && tookMs < 10_000, `${tookMs} ms`);
     assert.is(waitersOf(world, 0), 1, "who waited there waits no more");
     assert.is(dead.told, "-");
     held.release("0h", "bound");

@@ -718,7 +718,7 @@ suite("router/lock-waits", (test) => {
     world.until("it is given back", () => holderOf(world, "0k") === "");
 
     const tookMs = world.clock.monotonic - began;
-    assert.ok(tookMs >= 950 && tookMs < 1_300, `${tookMs} ms`);
+    assert.ok(tookMs >= 2_950 && tookMs < 3_300, `${tookMs} ms`);
     assert.is(answered.replies.length, 1);
     assert.is(client.session.requests.size, 0);
     atRest(world);

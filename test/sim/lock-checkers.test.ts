@@ -25,6 +25,7 @@ import { LockDelivered } from "./checkers/lock-delivered.ts";
 import { LockList } from "./checkers/lock-list.ts";
 import { LockQueue } from "./checkers/lock-queue.ts";
 import { LockRefused } from "./checkers/lock-refused.ts";
+import { LockTimeouts } from "./checkers/lock-timeouts.ts";
 import { LockTold } from "./checkers/lock-told.ts";
 import type { LockCall } from "./lock-history.ts";
 import { Tally } from "./tally.ts";
@@ -105,7 +106,7 @@ class Rig {
   readonly tally = new Tally();
   #index = 0;
 
-  constructor() {
+  constructor(graceMs = 0) {
     const twins = (): LockQueue["twins"] => this.queue.twins;
     this.deadlocks = new LockDeadlocks(twins, { patienceMs: 3_000, skewMs: 0 });
     this.queue = new LockQueue(1, this.tally, (refused, nowMs) => {
@@ -115,7 +116,7 @@ class Rig {
     this.list = new LockList(twins);
     this.delivered = new LockDelivered(twins);
     this.refused = new LockRefused(twins);
-    this.bound = new LockBound(twins, 0, 5);
+    this.bound = new LockBound(twins, 0, { silenceMs: 5, graceMs });
   }
 
   /** Applies an entry. `tamper` alters the step that the checkers receive. */
@@ -540,11 +541,38 @@ suite("sim/lock-checkers", (test) => {
     const lost = begin("a");
     lost.rig.apply(5, [{ kind: "lock-node-lost", node: call.node, boot: 1, graceMs: 0 }]);
     const restarted = begin(null);
-    feed(restarted.rig.bound, { kind: "reset", connection: restarted.call.connection });
+    feed(restarted.rig.bound, { kind: "reset", connection: restarted.call.connection, nowMs: 3 });
     restarted.rig.apply(4, [{ kind: "lock-node-lost", node: call.node, boot: 1, graceMs: 0 }]);
     const gone = begin(null);
     feed(gone.rig.bound, { kind: "closed", connection: gone.call.connection, nowMs: 3 });
     gone.rig.apply(5, [sessionEnd("a")]);
+  });
+
+  test("a bound lock that ends within the grace period of a close or a check is detected [L19]", () => {
+    const endAt = (nowMs: number, checkedMs: number | null): void => {
+      const rig = new Rig(10);
+      const asked = acquire("rw:0", "a", { bind: true, ttlMs: 0 });
+      const call = told(lockWait(asked), 0, 2, grant(1));
+      const check = { kind: "lock-check", db: 0, key: "rw:0", token: "1" } as const;
+      rig.apply(1, [asked]);
+      tell(rig.bound, call);
+      feed(rig.bound, { kind: "closed", connection: call.connection, nowMs: 3 });
+      if (checkedMs !== null)
+        tell(rig.bound, told({ kind: "operation", operation: check }, checkedMs, checkedMs, 1));
+      rig.apply(nowMs, [sessionEnd("a")]);
+    };
+
+    fires(/a has lost rw:0/, () => endAt(10, null));
+    fires(/a has lost rw:0/, () => endAt(13, 8));
+    endAt(13, null);
+    endAt(18, 8);
+  });
+
+  test("a wait that returns nil before its time is detected", () => {
+    const wait = lockWait(acquire("rw:0", "a", { waitMs: 50 }));
+
+    fires(/a got nil after 20 of 50 ms/, () => tell(new LockTimeouts(0), told(wait, 0, 20, null)));
+    tell(new LockTimeouts(0), told(wait, 0, 50, null));
   });
 
   test("a node that withholds a known grant from its client is detected", () => {

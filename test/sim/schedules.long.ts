@@ -55,7 +55,7 @@ const LOSS = /^lock-node-lost/;
 const EITHER = [false, true];
 
 /** The fault of a node lasts until just before its loss, into its grace period, or beyond it. */
-const LENGTHS = [200, 2_000, 4_000, 5_500, 5_900, 7_000];
+const LENGTHS = [200, 2_000, 4_000, 5_500, 7_900, 9_000];
 
 /** Each plan must contain a schedule that matches its pattern, which shows that the rare events still occur. */
 const SWEEPS: readonly (readonly [title: string, Scene, Plan, RegExp])[] = [
@@ -90,7 +90,7 @@ const SWEEPS: readonly (readonly [title: string, Scene, Plan, RegExp])[] = [
     BIND,
     [
       { faults: SILENCES, lengths: [2_000, 4_000, 4_300] },
-      { faults: [HAND_OVER_AND_BACK, crash("leader")], lengths: [3_000, 7_000], overlaps: [true] },
+      { faults: [HAND_OVER_AND_BACK, crash("leader")], lengths: [3_000, 9_000], overlaps: [true] },
     ],
     /also hand/,
   ],
@@ -108,7 +108,7 @@ const SWEEPS: readonly (readonly [title: string, Scene, Plan, RegExp])[] = [
         lengths: [],
         events: /session/,
       },
-      { faults: [...OF_LEADER, isolate("third node")], lengths: [400, 7_000], overlaps: EITHER },
+      { faults: [...OF_LEADER, isolate("third node")], lengths: [400, 9_000], overlaps: EITHER },
     ],
     /attach is proposed, also/,
   ],

@@ -42,6 +42,7 @@ import { LockList } from "./checkers/lock-list.ts";
 import { LockOrder } from "./checkers/lock-order.ts";
 import { LockQueue } from "./checkers/lock-queue.ts";
 import { LockRefused } from "./checkers/lock-refused.ts";
+import { LockTimeouts } from "./checkers/lock-timeouts.ts";
 import { LockTold } from "./checkers/lock-told.ts";
 import { LockWatch } from "./checkers/lock-watch.ts";
 import { MovedLeases } from "./checkers/moved-leases.ts";
@@ -90,7 +91,7 @@ import { isNewLog, relabelled } from "./split/new-first-group.ts";
 import { SplitRun } from "./split/split-run.ts";
 import { TenantClient } from "./clients/tenant-client.ts";
 import type { Swarm } from "./swarm.ts";
-import { drawSwarm, groupsMaxOf } from "./swarm.ts";
+import { drawSwarm, groupsMaxOf, tickMsOf } from "./swarm.ts";
 import type { Count } from "./tally.ts";
 import { Tally } from "./tally.ts";
 import type { TraceLevel } from "./trace.ts";
@@ -271,8 +272,12 @@ export class Simulation implements World, FaultyWorld {
       new LockRefused(twins),
       new LockOrder(tally),
       new LockWatch(twins, swarm.driftPpm),
-      // The leader counts the timeout in ticks, which can take a quarter of it here.
-      new LockBound(twins, swarm.driftPpm, swarm.sessionTimeoutMs * 0.75),
+      new LockTimeouts(swarm.driftPpm),
+      // The leader counts the timeout in whole ticks.
+      new LockBound(twins, swarm.driftPpm, {
+        silenceMs: swarm.sessionTimeoutMs - tickMsOf(swarm),
+        graceMs: swarm.sessionGraceMs,
+      }),
       this.#lockAnswers,
     ];
     const elementKeys = elementKeysOf(swarm);
@@ -830,7 +835,7 @@ export class Simulation implements World, FaultyWorld {
       disconnected: (connection, by) => {
         this.line("disconnect", NONE, NONE, connection, NONE);
         if (by === "client") this.step({ kind: "closed", connection, nowMs: this.events.nowMs });
-        else this.step({ kind: "reset", connection });
+        else this.step({ kind: "reset", connection, nowMs: this.events.nowMs });
       },
       walked: ({ fromMs, keys }) => {
         this.tally.add("walks through all locks");

@@ -158,13 +158,13 @@ export const CLUSTER_OPTIONS = [
     name: "session-grace",
     section: "Cluster",
     ...MILLISECONDS,
-    default: 1_000,
+    default: 3_000,
     min: 0,
     max: 600_000,
     meaning: "How long a disconnected client keeps its session, queue positions and BIND locks.",
     zero: "the session ends with the connection",
     danger:
-      "Allow enough time for LOCK.SESSION RESUME. A crashed client's BIND locks stay held this long.",
+      "A pause or failover that takes longer costs clients their BIND locks. A crashed client's BIND locks stay held this long.",
   },
   {
     name: "session-timeout",

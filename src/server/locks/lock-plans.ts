@@ -53,7 +53,8 @@ export class LockPlans {
         this.#ticket(plan, args, connection);
         return;
       case "lock-session":
-        this.#session(plan.resume, args, connection);
+        if (plan.asksGrace) connection.reply(this.#core.locks.sessions.promisedGraceMs, args);
+        else this.#session(plan.resume, args, connection);
         return;
       case "lock-deadlocks":
         this.#deadlocks(plan, args, connection);

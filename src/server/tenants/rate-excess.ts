@@ -8,6 +8,8 @@ import type { Excess } from "./tenant-rates.ts";
 
 const UPKEEP: ReadonlySet<Operation["kind"]> = new Set([
   ...(["lock-renew", "lock-release", "delete", "delex", "getdel", "expire", "persist"] as const),
+  // A client keeps a bound lock only while its checks succeed.
+  "lock-check",
 ]);
 
 export function excessOf(plan: Plan, session: Pick<Session, "lastCommand" | "watched">): Excess {

@@ -161,7 +161,7 @@ export type Step =
   /** A client of the lock engine has closed its connection. */
   | { readonly kind: "closed"; readonly connection: number; readonly nowMs: number }
   /** A connection has ended with its node. */
-  | { readonly kind: "reset"; readonly connection: number }
+  | { readonly kind: "reset"; readonly connection: number; readonly nowMs: number }
   /** A client went through LOCK.LIST from beginning to end. */
   | {
       readonly kind: "walked";

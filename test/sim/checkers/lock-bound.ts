@@ -1,13 +1,18 @@
 /**
- * Checks that a lock taken with BIND stays held while its connection is open. That is the connection that
- * received the grant, or one that resumed the session in time. Late requests on nodes that the client has
- * left must not end the hold. It may end only by lease expiry, by its owner, by an operator, or when its node
- * has been silent for the session timeout.
+ * Checks that a lock taken with BIND stays held for as long as the manual promises. Apart from its lease, its owner and
+ * an operator, it may end only one grace period after the latest of these:
+ *
+ * - its connection has closed, or its node has died or been silent for the session timeout;
+ * - a successful LOCK.CHECK or LOCK.RENEW was sent, on any connection.
+ *
+ * Its connection is the one that received the grant, or one that resumed the session in time. Late requests on nodes
+ * that the client has left must not end the hold.
  *
  * LOCK.SESSION RESUME must not return the id of a session that lost a bound lock while its client was
  * disconnected.
  */
 import type { GroupId, LogIndex, NodeId } from "../../../src/base/ids.ts";
+import type { Operation } from "../../../src/machine/operation.ts";
 import type { LockCall } from "../lock-history.ts";
 import { claimOf, grantsOf, isArray, keysOfClaim } from "../lock-history.ts";
 import type { LockMachineTwin } from "../../twin/lock-machine.twin.ts";
@@ -22,6 +27,10 @@ interface Bound {
   untilMs: number;
   /** The earliest true time at which its node can have been silent for the session timeout. */
   losableMs: number;
+  /** The earliest true time at which its grace period can have begun, or `Infinity` while nothing can have begun it. */
+  endingMs: number;
+  /** When the latest successful check or renewal was sent. */
+  confirmedMs: number;
   /** 0 while the client is disconnected. */
   connection: number;
   node: NodeId;
@@ -32,18 +41,24 @@ interface Bound {
 }
 
 export class LockBound implements Checker {
-  readonly name = "a bound lock stays while its owner is connected [L9]";
+  readonly name = "a bound lock lasts as long as its session [L9 L19]";
   readonly #twins: () => readonly LockMachineTwin[];
   readonly #slowest: number;
   readonly #silenceMs: number;
+  readonly #graceMs: number;
   #locks: readonly Bound[] = [];
   /** The session id of each connection that has requested one. */
   readonly #sessions = new Map<number, string>();
   /** The newest log index of each group that any replica has applied. */
   readonly #highest = new Map<GroupId, LogIndex>();
 
-  /** `silenceMs` is the least time from a request until the loss of its node may end the lock, on a node's clock. */
-  constructor(twins: () => readonly LockMachineTwin[], driftPpm: number, silenceMs: number) {
+  /** `silenceMs` is the least time from a request until its node may be declared lost. Both times are on a node's clock. */
+  constructor(
+    twins: () => readonly LockMachineTwin[],
+    driftPpm: number,
+    { silenceMs, graceMs }: { readonly silenceMs: number; readonly graceMs: number },
+  ) {
+    this.#graceMs = graceMs;
     this.#twins = twins;
     this.#silenceMs = silenceMs;
     this.#slowest = 1 - (2 * driftPpm) / 1_000_000;
@@ -54,8 +69,8 @@ export class LockBound implements Checker {
   onStep(step: Step): void {
     if (step.kind === "asked") this.#asked(step.call);
     else if (step.kind === "told") this.#told(step.call);
-    else if (step.kind === "closed") this.#closed(step.connection);
-    else if (step.kind === "reset") this.#reset(step.connection);
+    else if (step.kind === "closed") this.#closed(step);
+    else if (step.kind === "reset") this.#reset(step);
     else if (step.kind === "applied" && step.index > (this.#highest.get(step.group) ?? 0)) {
       this.#highest.set(step.group, step.index);
       if (this.#locks.length > 0) this.#applied(step);
@@ -94,6 +109,7 @@ export class LockBound implements Checker {
       if (outcome === "answered") this.#toldOfSession(call, ask.resume);
       return;
     }
+    if (ask.kind === "operation") this.#confirmed(ask.operation, call);
     const claim = claimOf(call);
     if (claim?.kind !== "lock-acquire" || !claim.bind) return;
     const { owner } = claim;
@@ -110,10 +126,24 @@ export class LockBound implements Checker {
       const session = this.#sessions.get(connection) ?? "";
       const losableMs = this.#losableMs(invokedMs);
       const lock: Bound = {
-        ...{ key, owner, token, untilMs, losableMs },
+        ...{ key, owner, token, untilMs, losableMs, endingMs: Infinity, confirmedMs: -Infinity },
         ...{ connection, node, session, isLost: false },
       };
       if (this.#isHeld(lock)) this.#locks = [...this.#locks, lock];
+    }
+  }
+
+  /**
+   * Promised by locks.md: "If LOCK.CHECK or LOCK.RENEW succeeds, on any connection, the lock's session lasts for at
+   * least one grace period after you sent the command."
+   */
+  #confirmed(operation: Operation, { reply, invokedMs }: LockCall): void {
+    if (operation.kind !== "lock-check" && operation.kind !== "lock-renew") return;
+    const checked = operation.kind === "lock-check" && reply === 1 ? operation.token : null;
+    const token = isArray(reply) ? reply[0] : checked;
+    for (const lock of this.#locks) {
+      if (lock.key !== operation.key || lock.token !== token) continue;
+      lock.confirmedMs = Math.max(lock.confirmedMs, invokedMs);
     }
   }
 
@@ -132,22 +162,25 @@ export class LockBound implements Checker {
         lock.connection = connection;
         lock.node = node;
         lock.losableMs = this.#losableMs(invokedMs);
+        lock.endingMs = Infinity;
       }
     }
   }
 
-  /** Allowed by locks.md: "After its last connection closes, a session survives for a grace period" */
-  #closed(connection: number): void {
+  /** Promised by locks.md: "After its last connection closes, a session survives for a grace period" */
+  #closed({ connection, nowMs }: Extract<Step, { kind: "closed" }>): void {
     for (const lock of this.#locks) {
       if (lock.connection !== connection) continue;
-      if (lock.session === "") this.#drop(lock);
-      else lock.connection = 0;
+      lock.connection = 0;
+      // The node may have been silent, and its loss may not be applied yet.
+      lock.endingMs = Math.min(lock.endingMs, lock.losableMs, nowMs);
     }
   }
 
-  /** A restarted node ends its earlier sessions at once. */
-  #reset(connection: number): void {
-    for (const lock of this.#locks) if (lock.connection === connection) lock.losableMs = 0;
+  /** A restarted node begins the grace period of its earlier sessions at once. */
+  #reset({ connection, nowMs }: Extract<Step, { kind: "reset" }>): void {
+    for (const lock of this.#locks)
+      if (lock.connection === connection) lock.losableMs = Math.min(lock.losableMs, nowMs);
   }
 
   #applied(step: Extract<Step, { kind: "applied" }>): void {
@@ -163,14 +196,14 @@ export class LockBound implements Checker {
         this.#drop(lock);
       } else if (this.#isHeld(lock)) {
         continue;
-      } else if (lock.connection === 0) {
+      } else if (step.nowMs >= this.#promisedMs(lock)) {
         const isOnlyGroup = step.machine.inspect?.ownership.ownsEverything !== false;
         lock.isLost = true;
-        if (isOnlyGroup) this.#drop(lock);
+        if (lock.connection !== 0 || lock.session === "" || isOnlyGroup) this.#drop(lock);
       } else {
         throw new Violation(
           this.name,
-          `${lock.owner} has lost ${lock.key} with token ${lock.token}, and connection ${lock.connection} to node ${lock.node} is open`,
+          `${lock.owner} has lost ${lock.key} with token ${lock.token}, which is promised until ${this.#promisedMs(lock)} ms (connection ${lock.connection}, node ${lock.node})`,
         );
       }
     }
@@ -181,9 +214,14 @@ export class LockBound implements Checker {
     for (const operation of entry.operations) {
       if (operation.kind !== "lock-node-lost") continue;
       for (const lock of this.#locks) {
-        if (lock.node === operation.node && nowMs >= lock.losableMs) this.#drop(lock);
+        if (lock.node === operation.node && nowMs >= lock.losableMs)
+          lock.endingMs = Math.min(lock.endingMs, lock.losableMs);
       }
     }
+  }
+
+  #promisedMs({ endingMs, confirmedMs }: Bound): number {
+    return Math.max(endingMs, confirmedMs) + this.#graceMs * this.#slowest - 1;
   }
 
   #isHeld({ key, owner }: Bound): boolean {

@@ -257,12 +257,12 @@ export class ClientRun implements LinkWorld, ProgramWorld {
   }
 
   #newClient({ platform }: Host, username: string, given: Partial<ClientOptions> = {}): Client {
-    const { random, swarm } = this;
+    const { random } = this;
     const attemptTimeoutMs = random.pick([60, 120]);
     const addresses = random.shuffle(this.#cluster.nodes.map(({ id }) => `node:${id}`));
     const options = {
       ...{ addresses, username, attemptTimeoutMs, connectTimeoutMs: attemptTimeoutMs },
-      ...{ requestTimeoutMs: 500, sessionGraceMs: swarm.sessionGraceMs },
+      requestTimeoutMs: 500,
       maxWaitConnections: random.pick([2, 64, 64]),
     };
     return new Client({ ...options, ...given }, platform);

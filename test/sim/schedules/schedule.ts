@@ -38,7 +38,7 @@ export interface Scene {
 }
 
 /** Longer than the session timeout plus the grace period. */
-export const STEP_MS_MAX = 7_000;
+export const STEP_MS_MAX = 9_000;
 
 const PREPARE_MS = 300;
 
