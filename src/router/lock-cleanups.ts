@@ -56,6 +56,8 @@ export class LockCleanups {
   readonly #pending = new Map<string | Cleanup, Cleanup>();
   /** Scheduled attempts, by the tick in which they are due. */
   readonly #due = new Map<number, (() => void)[]>();
+  /** The tick in which the last delayed cleanup starts. */
+  lastDelayedTick = -Infinity;
 
   /** `onIdle` is called whenever the last pending cleanup ends. */
   constructor(context: NodeContext, onIdle: () => void) {
@@ -109,7 +111,10 @@ export class LockCleanups {
     const first = prepare === undefined ? send : () => prepare(send);
     const begin = behind === undefined ? first : () => behind.behind(group, first);
     if (delayTicks === 0) begin();
-    else this.#later(delayTicks, begin);
+    else {
+      this.lastDelayedTick = Math.max(this.lastDelayedTick, this.#context.tick + delayTicks);
+      this.#later(delayTicks, begin);
+    }
   }
 
   /**

@@ -111,7 +111,10 @@ export class LockService {
     const { tick, timings } = this.context;
     const waitedMs = (tick - this.#stopping.sinceTick) * timings.tickMs;
     if (waitedMs < STOP_MS) return;
-    if (waitedMs < STOP_WITH_UNDO_MS && this.cleanups.has("wait-undo")) this.blocked.dismissWaits();
+    // A withdrawal first gives its client the grace period to ask again.
+    const isWithdrawing = (tick - this.cleanups.lastDelayedTick) * timings.tickMs < STOP_MS;
+    const mustUndo = isWithdrawing || this.cleanups.has("wait-undo");
+    if (waitedMs < STOP_WITH_UNDO_MS && mustUndo) this.blocked.dismissWaits();
     else this.#stopped();
   }
 

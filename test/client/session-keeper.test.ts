@@ -99,11 +99,12 @@ suite("client/session-keeper", (test) => {
       await more("GRACE");
       const { remainingMs } = lock;
       skip(MINUTE_MS / 2);
+      const { aborted } = lock.signal;
       const reason = (lock.signal.reason as LockLostError | undefined)?.reason;
       await client.close();
 
       assert.ok(remainingMs <= MINUTE_MS / 2, `${remainingMs} ms`);
-      assert.is(reason, "session-over");
+      assert.equal([aborted, reason], [true, "session-over"]);
     });
   }
 

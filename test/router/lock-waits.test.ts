@@ -760,7 +760,7 @@ suite("router/lock-waits", (test) => {
     node.core.locks.stop(() => {
       stopped.is = true;
     });
-    world.until("nothing is owed", () => stopped.is, 1_300);
+    world.until("nothing is owed", () => stopped.is, 3_300);
 
     assert.is(holderOf(world, "0k"), "");
   });
