@@ -734,6 +734,11 @@ export const IMPORT_COMMAND = {
         "Continues although some replicas cannot be blocked. Such a replica grants locks if it is promoted.",
     },
     {
+      name: "allow-unsaved-block",
+      meaning:
+        "Continues although the write block cannot be saved in Redis's configuration file. A restarted Redis then grants locks again, unless you have added the block to its startup settings.",
+    },
+    {
       name: "already-blocked",
       meaning:
         "Copies the keys without blocking writes, because you have blocked them yourself. The import fails if it notices that a key changed during the copy.",

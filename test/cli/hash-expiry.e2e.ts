@@ -27,6 +27,7 @@ suite(
           const [redis, paxlock] = [await server.client(), await node.client()];
           const args = [
             "import",
+            "--allow-unsaved-block",
             `redis://127.0.0.1:${server.port}`,
             "--address",
             `127.0.0.1:${node.port}`,
@@ -36,6 +37,7 @@ suite(
             ["HSET", "h", "data", "lock"],
             ["HSETEX", "h", "PX", TTL, "FIELDS", 2, "lock", 1, "ended", 1],
             ["HSETEX", "wide", "PX", TTL, "FIELDS", WIDE.length, ...WIDE.flat()],
+            ["HSETEX", "wide", "PX", TTL / 2, "FIELDS", 1, "ended", 1],
           ]);
 
           expectExit(await runPaxlock(args), 0, "Copied: 2 keys, 1 without a TTL");
@@ -50,9 +52,17 @@ suite(
           assert.equal(await paxlock.call("HPTTL", "h", "FIELDS", 1, "data"), [-1]);
 
           await redis.pipeline([unblock, ["HPEXPIRE", "h", 0, "FIELDS", 1, "ended"]]);
+          await redis.call("HPEXPIRE", "wide", 0, "FIELDS", 1, "ended");
           expectExit(await runPaxlock(args), 0, "Copied earlier: 2 keys");
 
           await redis.pipeline([unblock, ["HPEXPIRE", "h", 2 * TTL, "FIELDS", 1, "lock"]]);
+          expectExit(await runPaxlock(args), 1, "also exists in Paxlock");
+
+          await redis.pipeline([
+            unblock,
+            ["DEL", "h"],
+            ["HPEXPIRE", "wide", 2 * TTL, "FIELDS", 1, 7],
+          ]);
           expectExit(await runPaxlock(args), 1, "also exists in Paxlock");
         }),
       ));

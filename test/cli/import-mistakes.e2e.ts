@@ -9,6 +9,7 @@ import { ManagedProcess } from "../support/managed-process.ts";
 import { textOf } from "../support/moves.ts";
 import { paxlockCommand, runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
+import { withRedisServer } from "../support/redis-server.ts";
 import { suite } from "../support/suite.ts";
 import { until } from "../support/until.ts";
 import { expectExit, isBlocked, TTL, withBoth, type Setup } from "./import-setup.ts";
@@ -164,6 +165,38 @@ suite(
         assert.is(await paxlock.call("GET", "lock:a"), "me");
       }));
 
+    test("the block survives a restart, and a block that cannot be saved is refused", () =>
+      withBoth(
+        ["--repl-diskless-sync-delay", "0"],
+        async ({ server, redis, paxlock, url, run }) => {
+          const refusal = ["will grant locks again", "--allow-unsaved-block"];
+          await redis.call("SET", "lock", "me", "PX", TTL);
+          await withRedisServer({}, async (bare) => {
+            const [bareUrl, other] = [`redis://127.0.0.1:${bare.port}`, await bare.client()];
+            for (const options of [[], ["--dry-run"]])
+              expectExit(await run(bareUrl, ...options), 1, "no configuration file", ...refusal);
+            assert.not(await isBlocked(other));
+
+            await other.call("REPLICAOF", "127.0.0.1", server.port);
+            await until("it is a replica", async () =>
+              /link_status:up/.test(textOf(await other.call("INFO"))),
+            );
+            expectExit(await run(url), 1, `:${bare.port} restarts`, ...refusal);
+          });
+          await until("it has left", async () =>
+            /connected_slaves:0/.test(textOf(await redis.call("INFO"))),
+          );
+          await redis.call("ACL", "SETUSER", "default", "-config|rewrite");
+          expectExit(await run(url), 1, "writes were not blocked", ...refusal);
+          assert.equal([await isBlocked(redis), await paxlock.call("DBSIZE")], [false, 0]);
+
+          await redis.call("ACL", "SETUSER", "default", "+@all");
+          expectExit(await run(url), 0, "Copied: 1 key");
+          await server.whileStopped(async () => undefined);
+          assert.ok(await isBlocked(await server.client()));
+        },
+      ));
+
     test("a Redis that was started with --loadmodule starts again after an import", () =>
       withBoth([], async ({ server: { directory }, run }) => {
         const [library, file] = [join(directory, "idle.so"), join(directory, "modules.conf")];
@@ -184,7 +217,9 @@ suite(
             await redis.until(() =>
               Promise.resolve(redis.stdout.includes("Ready to accept") || null),
             );
-            const result = await run(`redis://s3cret@127.0.0.1:${port}`, ...options);
+            const url = `redis://s3cret@127.0.0.1:${port}`;
+            expectExit(await run(url, ...options), 1, "nothing was changed", "it has modules");
+            const result = await run(url, "--allow-unsaved-block", ...options);
             expectExit(result, 0, "it has modules", "add min-replicas-to-write 1000000");
             assert.not.match(result.stdout, "REWRITE");
           } finally {

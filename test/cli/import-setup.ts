@@ -21,7 +21,7 @@ export async function withBoth(
   redisArgs: readonly string[],
   body: (setup: Setup) => Promise<void>,
 ): Promise<void> {
-  await withRedisServer({ args: redisArgs }, (server) =>
+  await withRedisServer({ args: redisArgs, hasFile: true }, (server) =>
     withPaxlock({ args: ["--groups", "3"] }, async (node) => {
       await body({
         server,

@@ -91,13 +91,7 @@ suite(
           const queued = await server.client();
           await queued.pipeline([["MULTI"], ["SET", "late", "me", "NX"]]);
           const undo = ["CONFIG SET min-replicas-to-write 0", "CONFIG SET min-replicas-max-lag 0"];
-          expectExit(
-            await run(url),
-            0,
-            "Copied: 10 keys",
-            ...undo,
-            "restarts, it will grant locks again",
-          );
+          expectExit(await run(url), 0, "Copied: 10 keys", ...undo, "CONFIG REWRITE");
           assert.match(textOf(await queued.call("EXEC")), "NOREPLICAS");
           assert.match(
             textOf(await redis.call("EVAL", "return redis.call('set','a',1)", 0)),
@@ -243,7 +237,7 @@ suite(
     test("a promoted replica rejects writes too, and a replica or cluster node is rejected as the source", () =>
       withBoth(["--repl-diskless-sync-delay", "0"], ({ server, redis, url, run }) =>
         withRedisServer(
-          { args: ["--replicaof", "127.0.0.1", String(server.port)] },
+          { args: ["--replicaof", "127.0.0.1", String(server.port)], hasFile: true },
           async (second) => {
             const replica = await second.client();
             await redis.call("SET", "lock", "me", "PX", TTL);

@@ -53,7 +53,7 @@ suite(
   "libraries/import-fleet",
   (test) => {
     test("no two grants overlap while a running fleet moves from Redis to Paxlock", () =>
-      withRedisServer({}, (server) =>
+      withRedisServer({ hasFile: true }, (server) =>
         withPaxlockCluster({ args: ["--groups", "2"] }, async (cluster) => {
           const admins = await Promise.all(cluster.ids.map((id) => cluster.node(id).client()));
           const setUser = async (...rules: readonly string[]): Promise<void> => {

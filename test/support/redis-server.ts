@@ -1,4 +1,6 @@
 /** Runs a real Redis as the reference for tests. Suites that use it declare `needs: "redis-server"`. */
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
 import { ManagedProcess } from "./managed-process.ts";
 import { freePort } from "./ports.ts";
 import { findProgram, type Program } from "./programs.ts";
@@ -20,14 +22,19 @@ export interface RedisOptions {
   readonly program?: "redis-server" | "redis-server-8";
   /** More of redis-server's own flags, such as `["--appendonly", "yes"]`. */
   readonly args?: readonly string[];
+  /** Gives Redis an empty `redis.conf` in its directory, for CONFIG REWRITE. @default false */
+  readonly hasFile?: boolean;
 }
 
 /** Runs `body` with a Redis that keeps nothing on disk unless `args` says so, then stops it. */
 export async function withRedisServer<T>(
-  { program = "redis-server", args = [] }: RedisOptions,
+  { program = "redis-server", args: flags = [], hasFile = false }: RedisOptions,
   body: (redis: RedisServer) => T | Promise<T>,
 ): Promise<T> {
   return withTemporaryDirectory(async (directory) => {
+    const file = hasFile ? [join(directory, "redis.conf")] : [];
+    for (const path of file) await writeFile(path, "");
+    const args = { file, flags };
     const first = await start(program, directory, args);
     const { port } = first;
     let { server } = first;
@@ -58,7 +65,7 @@ export async function withRedisServer<T>(
 async function start(
   program: Program,
   directory: string,
-  args: readonly string[],
+  { file, flags }: Readonly<Record<"file" | "flags", readonly string[]>>,
   fixedPort?: number,
 ): Promise<{ server: ManagedProcess; port: number }> {
   const command = findProgram(program);
@@ -67,7 +74,10 @@ async function start(
     const port = fixedPort ?? (await freePort());
     const address = ["--port", String(port), "--bind", "127.0.0.1", "--dir", directory];
     const memory = ["--save", "", "--appendonly", "no"];
-    const server = new ManagedProcess({ command, args: [...address, ...memory, ...args] });
+    const server = new ManagedProcess({
+      command,
+      args: [...file, ...address, ...memory, ...flags],
+    });
     try {
       await server.until(() => answersPing(port));
       return { server, port };

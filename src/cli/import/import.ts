@@ -89,12 +89,13 @@ class Import {
           (problem) =>
             `${problem}\nAfter a failover, it would grant locks. Block or stop it yourself, and add --skip-replicas.`,
         );
+    objections.push(...this.#restartObjections(block?.restartProblems ?? []));
     // While Redis is blocked, a check would only prolong the outage.
     if (isDryRun || this.#isWritable) objections.push(...(await this.#check()));
     if (objections.length > 0) {
       throw new ImportStopped(`nothing was changed, because:\n${objections.join("\n")}`);
     }
-    for (const warning of block?.restartWarnings ?? []) warn(warning);
+    for (const warning of block?.restartProblems ?? []) warn(warning);
     if (isDryRun) {
       if (block !== null) print(`Would block writes on ${block.names.join(", ")}.\n`);
       print("This was a dry run. Nothing was changed.\n");
@@ -123,6 +124,11 @@ class Import {
   #hasUnconfirmedData({ other }: Tally): boolean {
     const { block, options } = this.#parts;
     return other > 0 && block !== null && !options.has("block-other-data");
+  }
+
+  #restartObjections(problems: readonly string[]): string[] {
+    if (this.#parts.options.has("allow-unsaved-block")) return [];
+    return problems.map((problem) => `${problem}. Then add --allow-unsaved-block.`);
   }
 
   #patternObjections({ selection }: Tally): string[] {
@@ -161,10 +167,17 @@ class Import {
       throw new ImportStopped("nothing was changed");
     }
     throwIfInterrupted(signal);
+    const mustSave = !options.has("allow-unsaved-block");
+    const unwritable = mustSave ? this.#restartObjections(await block.persist()) : [];
+    if (unwritable.length > 0)
+      throw new ImportStopped(`writes were not blocked, because:\n${unwritable.join("\n")}`);
     await block.apply();
     print(`Blocked writes on ${names}.\n`);
     this.printUndo();
-    for (const warning of await block.persist()) warn(warning);
+    const unsaved = await block.persist();
+    if (mustSave && unsaved.length > 0)
+      throw new ImportStopped(this.#restartObjections(unsaved).join("\n"));
+    for (const warning of unsaved) warn(warning);
   }
 
   async #copy(): Promise<void> {

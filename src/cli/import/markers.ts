@@ -17,8 +17,10 @@ export const PROBE_SCRIPT = "return redis.call('del', KEYS[1])";
 
 const NO_TTL = "never";
 
-/** More fields share one digest, because a set member is limited to 64 KB. */
+/** More fields are {@link packed}, because a set member is limited to 64 KB. */
 const FIELD_DIGESTS_MAX = 1_900;
+const PACKED_LENGTH = 5;
+const PACKED_PREFIX = "~";
 
 /** A hash tag for each hash slot, built on first use. */
 const tags = new Map<number, string>();
@@ -35,35 +37,58 @@ export function markerKey(key: string): string {
 
 export function markerOf(source: SourceKey): string {
   const { value, fields } = digestsOf(source);
-  return [value, source.lease?.latestMs ?? NO_TTL, ...fields].join(" ");
+  const digests = fields.map((field) => field.digest);
+  const rest = fields.length > FIELD_DIGESTS_MAX ? [packed(fields)] : digests;
+  return [value, source.lease?.latestMs ?? NO_TTL, ...rest].join(" ");
 }
 
 /** True if the marker was written for this value, with a lease that lasts at least as long. */
 export function covers(marker: string, source: SourceKey): boolean {
   const [copiedValue, endMs, ...rest] = marker.split(" ");
-  const copiedFields = new Set(rest);
   const { value, fields } = digestsOf(source);
-  if (value !== copiedValue || !fields.every((field) => copiedFields.has(field))) return false;
+  if (value !== copiedValue || !hasFields(rest, fields)) return false;
   const { lease } = source;
   return endMs === NO_TTL || (lease !== null && lease.earliestMs <= Number(endMs));
+}
+
+interface ExpiringField {
+  readonly digest: string;
+  readonly atMs: number;
+}
+
+function hasFields(copied: readonly string[], fields: readonly ExpiringField[]): boolean {
+  const [first = ""] = copied;
+  if (first.startsWith(PACKED_PREFIX)) return first.startsWith(packed(fields));
+  const digests = fields.map((field) => field.digest);
+  const known = new Set(copied);
+  // Stored markers may have one digest for all fields.
+  return digests.every((one) => known.has(one)) || first === digest(digests);
+}
+
+/** Joins short digests, with the last field to expire first. The fields that remain at any time are therefore a prefix. */
+function packed(fields: readonly ExpiringField[]): string {
+  const ordered = fields.toSorted((a, b) => b.atMs - a.atMs || (a.digest < b.digest ? -1 : 1));
+  const short = (field: ExpiringField): string =>
+    Buffer.from(field.digest, "hex").toString("base64").slice(0, PACKED_LENGTH);
+  return PACKED_PREFIX + ordered.map(short).join("");
 }
 
 /** Each hash field with a TTL has its own digest, so that a marker stays valid while fields expire in Redis. */
 function digestsOf({ command, args, fieldExpiries }: SourceKey): {
   value: string;
-  fields: string[];
+  fields: ExpiringField[];
 } {
   const lasting = [command];
-  const fields: string[] = [];
+  const fields: ExpiringField[] = [];
   for (let index = 0; index < args.length; index += 2) {
     const pair = args.slice(index, index + 2);
     const atMs = fieldExpiries?.get(pair[0] ?? "");
     if (atMs === undefined) lasting.push(...pair);
-    else fields.push(digest([...pair, String(atMs)]));
+    else fields.push({ digest: digest([...pair, String(atMs)]), atMs });
   }
   return {
     value: digest(lasting),
-    fields: fields.length > FIELD_DIGESTS_MAX ? [digest(fields)] : fields,
+    fields,
   };
 }
 

@@ -83,10 +83,10 @@ export class WriteBlock {
     return textOf(reply).startsWith("NOREPLICAS") ? "blocked" : "unknown";
   }
 
-  /** A warning for each server that is known in advance to lose the write block in a restart. */
-  get restartWarnings(): readonly string[] {
+  /** A description for each server that is known to lose the write block in a restart. */
+  get restartProblems(): readonly string[] {
     return this.#servers.flatMap((server) =>
-      server.rewriteProblem === null ? [] : restartWarning(server, server.rewriteProblem),
+      server.rewriteProblem === null ? [] : restartProblem(server, server.rewriteProblem),
     );
   }
 
@@ -139,15 +139,18 @@ export class WriteBlock {
     }
   }
 
-  /** Saves the write block in the Redis configuration files. Returns a warning for each server where that fails. */
+  /**
+   * Saves the current settings in the Redis configuration files, which before {@link apply} tests that they are writable.
+   * Returns a description for each server where that fails.
+   */
   async persist(): Promise<readonly string[]> {
-    const warnings: string[] = [];
+    const problems: string[] = [];
     for (const server of this.#servers) {
       if (server.rewriteProblem !== null) continue;
       const reply = await server.redis.call("CONFIG", "REWRITE");
-      if (isErrorReply(reply)) warnings.push(restartWarning(server, reply.text));
+      if (isErrorReply(reply)) problems.push(restartProblem(server, reply.text));
     }
-    return warnings;
+    return problems;
   }
 
   /** Ends the import if the block was lifted, or a failover happened, during the copy. */
@@ -225,11 +228,11 @@ async function inspect(redis: Redis): Promise<Server> {
   };
 }
 
-function restartWarning({ redis, replicas, lag }: Server, reason: string): string {
+function restartProblem({ redis, replicas, lag }: Server, reason: string): string {
   const settings = `${REPLICAS} ${OFFSET + replicas}${lag === 0 ? ` and ${LAG} ${OFFSET}` : ""}`;
   return (
     `if Redis ${redis.name} restarts, it will grant locks again, because the block cannot be saved ` +
-    `(${reason}); add ${settings} to its startup settings, or shut it down as soon as the clients have moved`
+    `(${reason}); add ${settings} to its startup settings, or make sure that it never starts again`
   );
 }
 
