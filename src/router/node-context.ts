@@ -5,6 +5,7 @@ import type { CertificateStatus } from "../base/tls-settings.ts";
 import type { AgentSummary, ListedAgent } from "../admin/agents.ts";
 import type { Degradation } from "../admin/health.ts";
 import type { ClientPorts, NodeStatus } from "../admin/status.ts";
+import type { ServiceState } from "../group/client-report.ts";
 import type { Catalog } from "../group/catalog.ts";
 import type { PeerContext } from "../group/context.ts";
 import type { Group } from "../group/group.ts";
@@ -95,7 +96,7 @@ export interface NodeContext extends PeerContext {
   /** See `LockStatisticsSurvey`. */
   readonly lockStatistics: { report(databases: string): Reply };
   /** See `ClientService`. */
-  readonly clients: { prepareRemoval(node: NodeId): boolean };
+  readonly clients: { readonly state: ServiceState; prepareRemoval(node: NodeId): boolean };
   /** Sends an operation to the group that owns its keys, even if they are being moved: see `Router`. */
   readonly router: {
     send(group: GroupId, operation: Operation, method: SendMethod, sink: RoutedSink): void;

@@ -3,7 +3,8 @@
  *
  * Some libraries take a lock by being the only subscriber of a channel, so a count must never be too low. Every node is
  * asked when the command arrives, which covers all subscriptions that were confirmed before it. If a node cannot be
- * reached, the command fails, because that node may still have subscribers.
+ * reached, the command fails, because that node may still have subscribers. It also fails while a node hands its
+ * subscribers to the others, and until a removed node has had time to disconnect its own: see `server/presence-locks.ts`.
  */
 import type { NodeId } from "../base/ids.ts";
 import {
@@ -15,11 +16,12 @@ import type { ErrorReply, Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import { replyBytes } from "../resp/reply-size.ts";
 import type { SubscriptionsMessage, SubscriptionsReplyMessage } from "../wire/peer-messages.ts";
+import { isFormerMember } from "../cluster/members/roster-policy.ts";
 import type { ReplySink } from "../group/request.ts";
-import type { PeerContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
 import { InFlightLimit } from "../group/in-flight-limit.ts";
 import { questionBytes } from "../group/outbound.ts";
+import type { NodeContext } from "./node-context.ts";
 
 interface Query {
   readonly sink: ReplySink;
@@ -31,7 +33,7 @@ interface Query {
 }
 
 export class SubscriptionQueries {
-  readonly #context: PeerContext;
+  readonly #context: NodeContext;
   readonly #answer: (question: readonly string[]) => Reply;
   readonly #load = new InFlightLimit({
     operations: SUBSCRIPTION_QUERIES_MAX,
@@ -42,7 +44,7 @@ export class SubscriptionQueries {
   #nextId = 1;
 
   /** `answer` runs a query on this node's subscribers. */
-  constructor(context: PeerContext, answer: (question: readonly string[]) => Reply) {
+  constructor(context: NodeContext, answer: (question: readonly string[]) => Reply) {
     this.#context = context;
     this.#answer = answer;
   }
@@ -53,10 +55,13 @@ export class SubscriptionQueries {
     const nodes = members.map(({ id }) => id);
     const others = nodes.filter((id) => id !== self);
     const unreachable = others.find((id) => !outbound.isConnected(id));
+    const leaving = others.length > 0 && this.#isEvacuating ? self : this.#formerMember();
     if (membership !== "member") {
       sink.resolve(membership === "joining" ? errors.STILL_JOINING : errors.NO_MEMBER);
     } else if (unreachable !== undefined) {
       sink.resolve(this.#notAnswered(unreachable));
+    } else if (leaving !== undefined) {
+      sink.resolve(errors.subscribersLeaving(leaving));
     } else if (this.#load.full) {
       sink.resolve(errors.TOO_MANY_IN_FLIGHT);
     } else if (others.length === 0) {
@@ -76,7 +81,9 @@ export class SubscriptionQueries {
   /** Answers a query from another node. */
   asked(from: NodeId, { id, nodes, question }: SubscriptionsMessage): void {
     const isWhole = this.#context.members.every((member) => nodes.includes(member.id));
-    const answer = isWhole ? this.#answer(question) : errors.MEMBERS_DIFFER;
+    let answer: Reply = errors.MEMBERS_DIFFER;
+    if (this.#isEvacuating) answer = errors.subscribersLeaving(this.#context.self);
+    else if (isWhole) answer = this.#answer(question);
     const isLong = replyBytes(answer, PEER_REPLY_BYTES_MAX) > PEER_REPLY_BYTES_MAX;
     const reply = isLong ? errors.REPLY_TOO_LONG : answer;
     this.#context.outbound.add(from, { kind: "subscriptions-reply", id, reply });
@@ -108,6 +115,19 @@ export class SubscriptionQueries {
       const [silent = 0] = query.missing;
       this.#end(id, query, this.#notAnswered(silent));
     }
+  }
+
+  /** An agent's subscriber that this node has dismissed may not have reached its next node yet. */
+  get #isEvacuating(): boolean {
+    const { state } = this.#context.clients;
+    return state === "evacuating" || state === "evacuated";
+  }
+
+  /** Returns a node that has left the cluster, and has not been ordered to stop yet. */
+  #formerMember(): NodeId | undefined {
+    for (const [node, { isRemoved }] of this.#context.catalog.roster.directories)
+      if (!isRemoved && isFormerMember(this.#context, node)) return node;
+    return undefined;
   }
 
   #end(id: number, { sink, bytes }: Query, reply: Reply): void {

@@ -11,6 +11,7 @@ export function registerFrontEnd(
   electionTicks: number,
 ): void {
   server.areUsersQuarantined = () => core.checks.isAlert && core.checks.quarantined.includes(0);
+  server.mayBeRemoved = () => core.membership !== "member" || core.group(0).summary.leaderless;
   server.serveAgents(core);
   core.clients.start({
     isReady: () => isReady(port),

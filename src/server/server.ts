@@ -38,6 +38,7 @@ import { Intake } from "./intake.ts";
 import { Listeners } from "./listeners.ts";
 import { MasterNames } from "./master-names.ts";
 import { Monitors } from "./monitors.ts";
+import { holdsPresenceLock } from "./presence-locks.ts";
 import { PubSub } from "./pubsub.ts";
 import { failureWarning } from "./request-failure.ts";
 import type { ClientTls } from "../transport/tls.ts";
@@ -110,6 +111,8 @@ export class Server {
   tlsError = (error: ErrorReply): ErrorReply => error;
   /** True while this node is too degraded to deliver the messages of log entries in time. */
   isUnready = (): boolean => false;
+  /** True while the other nodes may remove this node without its knowledge, or have removed it. */
+  mayBeRemoved = (): boolean => false;
   /** True if the replica that stores the users is quarantined. */
   areUsersQuarantined = (): boolean => false;
   peerProtection = (): Protection => "none";
@@ -654,6 +657,7 @@ export class Server {
     this.#links?.sweep(now);
     const limitMs = this.#settings.values.idleTimeoutSeconds * 1000;
     const isUnready = this.isUnready();
+    const mayBeRemoved = this.mayBeRemoved();
     // Agents get the time between two sweeps to leave, because they cannot resume a subscriber here.
     const isQuarantined = this.#wasQuarantined;
     this.#wasQuarantined = this.areUsersQuarantined();

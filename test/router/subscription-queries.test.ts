@@ -78,6 +78,31 @@ suite("router/subscription-queries", (test) => {
     );
   });
 
+  test("a removed node is not assumed to have no subscribers until it is ordered to stop", () => {
+    const world = ClusterWorld.ready({ hasDirectories: true });
+    const count = (): string => textOf(world.answered(world.node(1).askSubscriptions()));
+    world.pass(1_000);
+    world.cut(3);
+    world.until("it is removed", () =>
+      textOf(world.answered(world.node(1).admin("PAXOS.REMOVENODE", "3"))).includes("OK"),
+    );
+
+    world.pass(3_000);
+    assert.match(count(), /^TRYAGAIN node 3 is stopping or being removed/);
+    world.until("it no longer counts", () => count() === "[0,0]");
+  });
+
+  test("the subscribers of an evacuated node, which may be on their way to another, cannot be counted", () => {
+    const world = ClusterWorld.ready();
+    world.node(3).core.clients.state = "evacuated";
+
+    for (const id of [1, 3])
+      assert.match(
+        textOf(world.answered(world.node(id).askSubscriptions())),
+        /^TRYAGAIN node 3 is stopping/,
+      );
+  });
+
   test("a node replies TRYAGAIN if the query's member list is incomplete", () => {
     const world = ClusterWorld.ready();
     const message = {
