@@ -3,6 +3,8 @@ import type { Millis } from "../base/ids.ts";
 import { isSubscriber } from "../commands/redis/pubsub.ts";
 import type { ClientPause } from "./client-pause.ts";
 import type { Connection } from "./connection.ts";
+import { holdsPresenceLock } from "./presence-locks.ts";
+import type { PubSub } from "./pubsub.ts";
 import type { TenantTraffic } from "./tenants/tenant-traffic.ts";
 
 interface NodeState {
@@ -11,18 +13,24 @@ interface NodeState {
   readonly idleMsMax: Millis;
   readonly isUnready: boolean;
   readonly isQuarantined: boolean;
+  readonly mayBeRemoved: boolean;
 }
 
 export function sweepConnection(
   connection: Connection,
-  server: { readonly pause: ClientPause; readonly traffic: TenantTraffic },
-  { nowMs, idleMsMax, isUnready, isQuarantined }: NodeState,
+  server: { readonly pause: ClientPause; readonly traffic: TenantTraffic; readonly pubsub: PubSub },
+  { nowMs, idleMsMax, isUnready, isQuarantined, mayBeRemoved }: NodeState,
 ): void {
   if (connection.closeIfOverLimit() || connection.lifecycle.closeIfOverdue()) return;
   if (isQuarantined && receivesUnasked(connection)) {
     // An agent then resends the unanswered commands through another node.
     connection.stream?.dismissed();
     connection.destroy();
+    return;
+  }
+  const channels = mayBeRemoved ? server.pubsub.subscriptionsOf(connection)?.channel : undefined;
+  if (channels !== undefined && holdsPresenceLock(connection.session.name, channels)) {
+    connection.kill();
     return;
   }
   // An agent switches its subscribers itself, if another node is ready.

@@ -38,7 +38,6 @@ import { Intake } from "./intake.ts";
 import { Listeners } from "./listeners.ts";
 import { MasterNames } from "./master-names.ts";
 import { Monitors } from "./monitors.ts";
-import { holdsPresenceLock } from "./presence-locks.ts";
 import { PubSub } from "./pubsub.ts";
 import { failureWarning } from "./request-failure.ts";
 import type { ClientTls } from "../transport/tls.ts";
@@ -661,7 +660,7 @@ export class Server {
     // Agents get the time between two sweeps to leave, because they cannot resume a subscriber here.
     const isQuarantined = this.#wasQuarantined;
     this.#wasQuarantined = this.areUsersQuarantined();
-    const state = { nowMs: now, idleMsMax: limitMs, isUnready, isQuarantined };
+    const state = { nowMs: now, idleMsMax: limitMs, isUnready, isQuarantined, mayBeRemoved };
     for (const connection of this.#connections.values()) sweepConnection(connection, this, state);
   }
 

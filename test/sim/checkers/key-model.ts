@@ -72,7 +72,7 @@ export function stepKey(
       return isMixed(key) ? state : null;
     case "lock":
       // Allowed by locks.md: "a request without WAIT never overtakes a waiter"
-      // Allowed by locks.md: "A waiting call also returns nil if its node pauses for longer than --session-timeout."
+      // Allowed by locks.md: "A call with WAIT returns nil only if its time has run out, CLIENT UNBLOCK has ended it"
       if (call.outcome === "answered" && call.reply === null) return state;
       if (state.value !== null) return call.outcome === "answered" ? null : state;
       if (call.outcome === "answered") return leased(action.owner, call, action.ttlMs);

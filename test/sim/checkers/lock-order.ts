@@ -36,7 +36,7 @@ export class LockOrder implements Checker {
     if (isError(reply) && reply.text.startsWith("STALE "))
       this.#tally.add("late requests rejected");
     // A node may end a wait with nil before the request has reached its group.
-    // Allowed by locks.md: "A waiting call also returns nil if its node pauses for longer than --session-timeout."
+    // Allowed by locks.md: "A call with WAIT returns nil only if its time has run out, CLIENT UNBLOCK has ended it"
     const wasApplied = claimOf(call) === null ? !isError(reply) : grantsOf(call).length > 0;
     if (outcome !== "answered" || !wasApplied) return;
     if (isOvertaken) {
