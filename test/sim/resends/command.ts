@@ -10,6 +10,8 @@ export class Command {
   /** Null until the command has been sent. */
   name: CommandName | null = null;
   isResent = false;
+  /** True if all groups had the feature level that orders undeclared keys when the command was first sent. */
+  ordersUndeclaredKeys = false;
   /** The reply that the application has received. */
   reply: Reply | undefined;
   /** The results that any copy has produced, including those on links that the agent has left. */

@@ -8,6 +8,7 @@ import type { Prng } from "../../../src/base/prng.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { isError } from "../../../src/base/reply.ts";
 import { OVERTAKEN, STAMP_IN_FUTURE, STAMP_TOO_OLD } from "../../../src/machine/error-replies.ts";
+import { FEATURES } from "../../../src/machine/feature-level.ts";
 import { isWrite } from "../../../src/machine/operations/table.ts";
 import { LEASE_MS_MAX } from "../disaster/lease-clients.ts";
 import type { FaultyWorld } from "../fault-injector.ts";
@@ -91,6 +92,9 @@ export class Stream {
         releaseAfter: this.#lastResent,
         releaseThrough: this.#answeredThrough,
       };
+      command.ordersUndeclaredKeys = this.#world.nodes.some(({ core }) =>
+        core?.groups.every(({ summary }) => summary.level >= FEATURES.undeclaredKeyOrder),
+      );
       this.#unanswered.push(command);
       this.#send(link, command);
     }

@@ -218,6 +218,10 @@ export class Workload {
   }
 }
 
+function isOrdered(key: string, command: Command): boolean {
+  return command.ordersUndeclaredKeys || !key.endsWith(":undeclared");
+}
+
 function checkWrites({ key, writes }: Log, tokens: readonly string[]): void {
   const lengths = new Map<string, number>();
   let [length, offset] = [0, 0];
@@ -228,7 +232,8 @@ function checkWrites({ key, writes }: Log, tokens: readonly string[]): void {
     // A command with an unknown outcome may take effect at any later time.
     // Allowed by guarantees.md: "The command may have run, or may run later."
     if (command?.outcome !== "done") continue;
-    if (command.offset < offset) fail(IN_ORDER, `it ran after a later write to ${key}`, command);
+    if (command.offset < offset && isOrdered(key, command))
+      fail(IN_ORDER, `it ran after a later write to ${key}`, command);
     offset = command.offset;
   }
   for (const [token, { command, lengthOf }] of writes) {
@@ -251,7 +256,8 @@ function checkReads({ key, reads, writes }: Log, tokens: readonly string[]): voi
     }
     const isLater = (token: string): boolean =>
       (writes.get(token)?.command.offset ?? 0) > command.offset;
-    if (seen.some(isLater)) fail(IN_ORDER, "it saw a later write", command);
+    if (seen.some(isLater) && isOrdered(key, command))
+      fail(IN_ORDER, "it saw a later write", command);
   }
 }
 
