@@ -41,11 +41,11 @@ function check(world: ClusterWorld, node: TestNode, token: string): Reply {
 }
 
 suite("router/bound-grant", (test) => {
-  const held = { heldLevels: { 1: FEATURES.endingHolds - 1 } };
+  const held = { featureLevels: { 1: FEATURES.reportedGrace - 1 } };
 
   for (const [title, options] of [
     ["", {}],
-    [" below the feature level", held],
+    [" during an upgrade", held],
   ] as const) {
     test(`[L19] a waiter whose node returns within the grace period keeps its late grant${title}`, () => {
       const { world, node, client, rival } = start(options);
@@ -120,7 +120,7 @@ suite("router/bound-grant", (test) => {
   });
 
   test("[L19] a node promises only a second while a node of an older release may end sessions", () => {
-    const { leader } = start({ heldLevels: { 1: FEATURES.reportedGrace - 1 } });
+    const { leader } = start({ featureLevels: { 1: FEATURES.reportedGrace - 1 } });
 
     assert.is(leader.core.locks.sessions.promisedGraceMs, 1_000);
   });
@@ -153,10 +153,10 @@ suite("router/bound-grant", (test) => {
     assert.is(textOf(check(world, leader, answer.told)), HOLD_ENDING.text);
   });
 
-  test("[L19] LOCK.RENEW fails while the session is disconnected, from the feature level on", () => {
+  test("[L19] LOCK.RENEW fails while the session is disconnected, also during an upgrade", () => {
     for (const [options, expected] of [
       [{}, /^TRYAGAIN the lock is bound/],
-      [held, /^\["\d+",5000\]$/],
+      [held, /^TRYAGAIN the lock is bound/],
     ] as const) {
       const { world, leader, client } = start(options);
       world.answered(client.ask(acquire("0k", "first", BOUND)));
@@ -225,7 +225,6 @@ suite("router/bound-grant", (test) => {
     const context = {
       clock: { boottimeMs: () => nowMs },
       timings: DEFAULT_TIMINGS,
-      group: () => ({ summary: { level: FEATURES.endingHolds } }),
       router: { send },
     };
     const request = { group: 0, resolve: (reply: Reply) => answer.resolve(reply) };

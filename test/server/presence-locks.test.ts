@@ -25,7 +25,7 @@ suite("server/presence-locks", (test) => {
       const count = (): string => JSON.stringify(fleet.call(rival, "PUBSUB NUMSUB job"));
       assert.is(count(), '[["job",1]]');
 
-      if (isCutOff) fleet.inject("isolate", 3, 60_000);
+      if (isCutOff) fleet.inject("cut-from-peers", 3, 60_000);
       fleet.connect(2).send([["PAXOS.REMOVENODE", "3"]], () => undefined);
       let last = "";
       for (let round = 0; round < 300 && last !== '[["job",0]]'; round += 1) {
@@ -42,7 +42,7 @@ suite("server/presence-locks", (test) => {
     const { fleet, holder } = start();
     const other = subscribe(fleet, "worker", "job");
 
-    fleet.inject("isolate", 3, 60_000);
+    fleet.inject("cut-from-peers", 3, 60_000);
     fleet.pass(4_000);
 
     assert.equal([holder.isClosed, other.isClosed], [true, false]);

@@ -7,6 +7,7 @@ import type { Recovery, Scheduler } from "../../src/base/ports.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import { REMOVE_SEVERAL } from "../../src/commands/paxos/paxos-members.ts";
+import type { Reply } from "../../src/base/reply.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { isWrite } from "../../src/machine/operations/table.ts";
 import type { MachineParts, RecoveryOptions } from "../../src/node/recovery.ts";
@@ -111,6 +112,8 @@ const NEWER_LEVEL = FEATURE_LEVEL + 1;
 export const WALL_START_MS = 1_800_000_000_000;
 
 export class SimNode {
+  /** Set by a front end that has subscribers. */
+  countSubscriptions: (question: readonly string[]) => Reply = () => null;
   readonly id: NodeId;
   disk: SimDisk;
   #wrongDisk: WrongDisk | null = null;
@@ -280,6 +283,7 @@ export class SimNode {
         },
         history: this.#world.historyRun?.optionsOf(this.id, scheduler, cluster.founders.length),
         hashes: HASHES,
+        onSubscriptionsAsked: (question) => this.countSubscriptions(question),
         newSessionId: () => sessionId(random),
         onAnswered: () => undefined,
         onStorage: () => undefined,

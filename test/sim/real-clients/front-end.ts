@@ -2,6 +2,7 @@
 import type { Socket } from "node:net";
 import type { Scheduler } from "../../../src/base/ports.ts";
 import type { ServerPort } from "../../../src/commands/server-port.ts";
+import { subscriptionsReply } from "../../../src/commands/redis/pubsub.ts";
 import { loadConfiguration } from "../../../src/config/load.ts";
 import { Settings } from "../../../src/config/settings.ts";
 import type { NodeCore } from "../../../src/core/node-core.ts";
@@ -74,6 +75,7 @@ export class FrontEnd implements NodeFrontEnd {
       ...{ warn: this.#warn, tickMs: tickMsOf(swarm), busyMs: () => this.busyMs },
     });
     this.#server = server;
+    node.countSubscriptions = (question) => subscriptionsReply(question, server.pubsub);
     server.traffic.peers = {
       reports: () => node.core?.demandsElsewhere() ?? [],
       tell: () => node.core?.reportDemand(),
