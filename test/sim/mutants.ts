@@ -161,7 +161,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "the client misses the break of a bound lock without a lease",
     file: "client/session-keeper.ts",
-    find: '    if (replies.includes(0)) this.#lose("not-holder");\n',
+    find: '    if (replies.some((reply) => reply !== 1)) this.#lose("not-holder");\n',
     replace: "",
     known: "mutant-11",
     runs: 400,
