@@ -39,8 +39,8 @@ export const PLANTED_BUGS: ReadonlyMap<string, PlantedBug> = new Map<string, Pla
     {
       title: "a stream may open with its offsets out of order",
       file: "agent/frames.ts",
-      find: "return isOrdered && fits",
-      replace: "return fits",
+      find: "if (!isOrdered || !fits)",
+      replace: "if (!fits)",
       failure: /BugError/,
     },
   ],
