@@ -31,6 +31,7 @@ export const INVARIANT_SUBJECTS: Readonly<Record<string, string>> = {
   S: "streams and receipts",
   U: "migration of old states",
   V: "Redlock votes",
+  W: "`WATCH` of missing keys",
   X: "cluster splits",
 };
 
