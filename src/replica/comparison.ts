@@ -59,7 +59,7 @@ export class Comparison implements Agreement {
     this.recent.add(appliedIndex, fingerprint);
   }
 
-  /** Returns null if the node is not a member, or the group's feature level has no fingerprints. */
+  /** Returns null if the node is not a member, or the state is below the replay floor. */
   reportFor(node: NodeId): FingerprintReport | null {
     const { id, machine, lastToken } = this.#group;
     const index = machine.finishedIndex;

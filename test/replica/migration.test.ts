@@ -8,7 +8,9 @@ import { REPLAY_FLOOR } from "../../src/machine/frozen-machine.ts";
 import { frozenMachines } from "../../src/node/load-frozen.ts";
 import { ballotOf } from "../../src/paxos/ballot.ts";
 import { encodeEntry } from "../../src/wire/entry-codec.ts";
-import { decodeGroupMeta } from "../../src/wire/state-codec.ts";
+import { decodeGroupMeta, encodeGroupMeta } from "../../src/wire/state-codec.ts";
+import { LEADERLESS_MS, LOCK, LOST, put, Scene } from "../cluster/abandon/abandon-scene.ts";
+import { SplitWorld } from "../cluster/split/split-world.ts";
 import { suite } from "../support/suite.ts";
 import { recordedClusters } from "../upgrade/recorded-clusters.ts";
 import type { TestNode } from "./cluster-world.ts";
@@ -238,6 +240,52 @@ suite("replica/migration", (test) => {
       world.up.flatMap((node) => migrationsOf(node, 0)),
       [],
     );
+  });
+
+  test("[U1] the survivor of an abandoned group contributes an old state, which no majority has migrated", () => {
+    const scene = new Scene({ featureLevel: REPLAY_FLOOR });
+    const survivor = scene.world.leader(1);
+    survivor.group(1).requestCheckpoint();
+    scene.world.pass(100);
+    scene.kill(4, 5, 6);
+    const stored = present(survivor.disk.groups[1], "hosted");
+    const { appliedIndex, meta } = present(stored.checkpoint, "requested");
+    const { machine, members } = present(decodeGroupMeta(meta), "valid");
+    stored.checkpoint = {
+      appliedIndex,
+      meta: encodeGroupMeta({ machine: { ...machine, level: 16 }, members }),
+    };
+    const value = encodeEntry({
+      ...{ level: 16, nowMs: machine.nowMs, wallMs: 1, proposal: null, origins: [] },
+      operations: [put(LOCK)],
+    });
+    stored.log = [{ group: 1, index: appliedIndex + 1, ballot: stored.promise, value }];
+    survivor.start();
+    scene.world.pass(LEADERLESS_MS);
+    const { replica } = survivor.core;
+    const [newFrozen, replayed] = [replica.newFrozen.bind(replica), [] as number[]];
+    replica.newFrozen = (id) => (replayed.push(id), newFrozen(id));
+
+    scene.recover();
+
+    assert.equal([scene.run(get(LOST)), scene.run(get(LOCK)), replayed], ["kept", "kept", [1]]);
+  });
+
+  test("[U1] the leaving nodes of a split migrate a seed that an old state has written", () => {
+    const rig = new SplitWorld({ featureLevel: REPLAY_FLOOR });
+    const leaving = [4, 5, 6].map((id) => rig.world.node(id));
+    for (const node of leaving) {
+      const { inspect } = node.group(0).machine;
+      const document = inspect.document.bind(inspect);
+      inspect.document = (name) =>
+        name === "split-seed" ? document(name).replace(/"level":\d+/, '"level":9') : document(name);
+    }
+
+    rig.complete(1);
+
+    rig.assertServes([4, 5, 6], ["a"]);
+    assert.ok(leaving.some((node) => migrationsOf(node, 0).includes("installed")));
+    assert.is(new Set(leaving.map((node) => node.group(0).machine.fingerprint)).size, 1);
   });
 
   test("[U1] an entry of level 1 for a state at the floor goes to the live machine", () => {
