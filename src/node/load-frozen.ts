@@ -26,8 +26,8 @@ const SHA_256 = {
 
 /** The exports of `.build/frozen/entry.ts`. */
 interface Bundle {
-  newScripts(lua: (isMetered: boolean) => CompiledModule): unknown;
-  FrozenMachine: new (group: GroupId, groups: number, scripts: unknown) => FrozenMachine;
+  newScripts(lua: (isMetered: boolean) => CompiledModule): object;
+  FrozenMachine: new (group: GroupId, groups: number, scripts: object) => FrozenMachine;
 }
 
 let loaded: ((group: GroupId, groups: number) => FrozenMachine) | undefined;
@@ -50,8 +50,14 @@ function load(): NonNullable<typeof loaded> {
   const original = new wasm.Module(
     readPinned(originalPath(), SHA_256.originalLua, (path) => readFileSync(path)),
   );
-  const scripts = bundle.newScripts((isMetered) => (isMetered ? metered : original));
-  return (group, groups) => new bundle.FrozenMachine(group, groups, scripts);
+  // The groups share one script engine. It has large memories, so it must not outlive their migrations.
+  let shared: WeakRef<object> | undefined;
+  return (group, groups) => {
+    const scripts =
+      shared?.deref() ?? bundle.newScripts((isMetered) => (isMetered ? metered : original));
+    shared = new WeakRef(scripts);
+    return new bundle.FrozenMachine(group, groups, scripts);
+  };
 }
 
 function readPinned<Bytes extends Uint8Array>(

@@ -78,8 +78,7 @@ export class Migration {
 
   /** Takes one short step. If work remains, the other groups wait for the next turn. */
   work(): void {
-    if (!this.hasWork) return;
-    if (this.#stage.kind === "new") this.#begin();
+    if (this.#stage.kind === "new" && !this.#context.isStopping) this.#begin();
     if (this.#stage.kind === "loading") this.#load(this.#stage.frozen, this.#stage.view);
     else if (this.#stage.kind === "replaying") this.#replay(this.#stage.frozen);
     if (this.hasWork) this.#parts.budget.spend();

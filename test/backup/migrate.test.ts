@@ -6,12 +6,18 @@ import { REPLAY_FLOOR } from "../../src/machine/frozen-machine.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { frozenMachines } from "../../src/node/load-frozen.ts";
 import { encodeEntry } from "../../src/wire/entry-codec.ts";
-import { command } from "../cluster/split/split-world.ts";
+import { plan } from "../commands/fakes.ts";
 import { get, newMachine, setNx } from "../replica/world.ts";
 import { suite } from "../support/suite.ts";
 
 function entry(level: number, nowMs: number, ...operations: readonly Operation[]): Uint8Array {
   return encodeEntry({ level, nowMs, wallMs: 1, operations, proposal: null, origins: [] });
+}
+
+function operationOf(line: string): Operation {
+  const planned = plan(line);
+  if (planned.kind !== "operation") throw new Error(`${line} is not one operation`);
+  return planned.operation;
 }
 
 function replayed(...log: readonly Uint8Array[]): Replayed & { readonly frozenMachines: number } {
@@ -36,18 +42,15 @@ function tokensOf(result: Replayed, ...keys: readonly string[]): unknown[] {
 }
 
 suite("backup/migrate", (test) => {
-  const hashLock = [command(["hset", "h", "owner", "1"]), command(["pexpire", "h", "60000"])];
+  const hashLock = ["HSET h owner 1", "PEXPIRE h 60000"].map(operationOf);
 
   test("an old log keeps its tokens and its last index, and its hashes become locks", () => {
     const result = replayed(entry(2, 1, ...hashLock), entry(2, 2, setNx("a", "owner")));
 
     assert.equal([result.machine.level, result.machine.appliedIndex], [REPLAY_FLOOR, 2]);
     assert.is(result.stored?.oldLevel, 2);
-    const [hash, string] = tokensOf(result, "h", "a").map(Number);
-    assert.ok(
-      Number(hash) > Number(string),
-      "today's rules would have given the hash the first token",
-    );
+    // Today's rules would have given the hash the first token.
+    assert.equal(tokensOf(result, "a", "h"), ["1", "2"]);
   });
 
   test("the live machine continues after the entry that raises the state", () => {

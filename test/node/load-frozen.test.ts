@@ -15,9 +15,9 @@ suite("node/load-frozen", (test) => {
 
     machine.apply(machine.raisingEntry(0, 0), 1, () => false);
 
-    assert.is(machine.level, REPLAY_FLOOR);
+    assert.equal([machine.level], [REPLAY_FLOOR]);
     // Every peer must be able to apply that entry, and every leader stamps at least the level of its peers.
-    assert.ok(LEAST_FEATURE_LEVEL >= REPLAY_FLOOR);
+    assert.ok(LEAST_FEATURE_LEVEL >= machine.level);
   });
 
   test("a missing, damaged or different file is rejected with its path and the remedy", () =>
