@@ -86,7 +86,8 @@ export class AbandonedReplicas {
   find(group: GroupId): SurvivingReplica | null {
     const running = this.#replica.find(group);
     const machine = (running ?? this.#stopped.get(group))?.machine;
-    if (machine === undefined) return null;
+    // A replica at the end of its migration cannot show its leases.
+    if (machine === undefined || running?.migration?.hasDroppedKeys === true) return null;
     const { inspect, appliedIndex } = machine;
     const tail = running === undefined ? [] : acceptedTail(running);
     const requestedLeases = (): RequestedLeases => {

@@ -13,7 +13,12 @@ import type { PeerContext } from "../group/context.ts";
 import { ApplyError } from "../machine/apply-error.ts";
 import type { FrozenChanges, FrozenMachine } from "../machine/frozen-machine.ts";
 import { REPLAY_FLOOR } from "../machine/frozen-machine.ts";
+import type { Machine } from "../machine/machine.ts";
+import { isRecordDatabase } from "../machine/namespace.ts";
+import type { MachineMeta, StateRow } from "../machine/state.ts";
 import type { Member } from "../paxos/members.ts";
+import { featureLevelOf } from "../wire/entry-codec.ts";
+import { decodeGroupMeta, decodeStateRow, isStringRow } from "../wire/state-codec.ts";
 import type { ApplyBacklog, Decided } from "./apply-backlog.ts";
 import type { GroupState } from "./group-state.ts";
 import type { SliceBudget } from "./slice-budget.ts";
@@ -41,15 +46,25 @@ interface Parts {
   readonly storage: Storage;
   readonly budget: SliceBudget;
   newFrozen(): FrozenMachine;
+  newMachine(): Machine;
+  /** Replaces the live machine with one that has the same log index. */
+  replaceMachine(machine: Machine): void;
   stampMs(): WallMillis;
   changeMembers(frozen: FrozenMachine, index: LogIndex, members: readonly Member[]): void;
   /** May do nothing, if another snapshot is being installed or the disk has failed. */
   install(open: () => SnapshotView): void;
 }
 
+function isCatalogRow(row: StateRow): boolean {
+  if (row.kind === "content") return isRecordDatabase(row.db);
+  return ["document", "script", "tenant-script", "history", "reply-window"].includes(row.kind);
+}
+
 export class Migration {
   /** The last entry that the frozen machine has begun, or the log index at which it starts. */
   appliedIndex: LogIndex;
+  /** True once the live machine has only the catalog of the checkpoint, and none of its keys and locks. */
+  hasDroppedKeys = false;
   readonly #group: MigratedGroup;
   readonly #context: PeerContext;
   readonly #parts: Parts;
@@ -57,6 +72,8 @@ export class Migration {
   #stage: Stage = { kind: "new" };
   /** The entry that precedes the backlog. The frozen machine may have applied a part of it. */
   #current: Decided | null;
+  /** The part of the checkpoint that the rest of the node reads: documents, users, tenants and scripts. */
+  #catalog: { readonly meta: MachineMeta; readonly rows: StateRow[] } | null = null;
 
   /** Starts from the stored checkpoint, or with an empty state if `first` is given. */
   constructor(group: MigratedGroup, context: PeerContext, first: Decided | null, parts: Parts) {
@@ -117,14 +134,19 @@ export class Migration {
     const frozen = this.#parts.newFrozen();
     const view = this.#openCheckpoint();
     assert(view === null || frozen.restoreMeta(view.meta), "the frozen machine reads old metadata");
+    const meta = view && decodeGroupMeta(view.meta)?.machine;
+    if (meta) this.#catalog = { meta, rows: [] };
     this.#stage = view === null ? { kind: "replaying", frozen } : { kind: "loading", frozen, view };
   }
 
   /** The live machine has loaded the same rows, so they are not damaged. */
   #load(frozen: FrozenMachine, view: SnapshotView): void {
     const rows = view.next(STEP_BYTES);
-    for (const { bytes } of rows)
+    for (const { bytes } of rows) {
       assert(frozen.restoreRow(bytes), "the frozen machine reads old rows");
+      const row = isStringRow(bytes) ? null : decodeStateRow(bytes);
+      if (row !== null && isCatalogRow(row)) this.#catalog?.rows.push(row);
+    }
     if (rows.length > 0) return;
     view.close();
     const fault = frozen.finishRestore(view.appliedIndex);
@@ -142,6 +164,7 @@ export class Migration {
       this.#current ??= backlog.shift() ?? null;
       if (this.#current === null) return;
       const { index, value, members } = this.#current;
+      if (index > this.appliedIndex && featureLevelOf(value) >= REPLAY_FLOOR) this.#dropKeys();
       try {
         if (frozen.isMidEntry) frozen.resume(mustPause);
         else if (index > this.appliedIndex) frozen.apply(value, index, mustPause);
@@ -165,6 +188,18 @@ export class Migration {
     const changes = frozen.takeChanges(this.#group.members);
     this.#stage = { kind: "installing", changes, retryTick: 0 };
     this.tick();
+  }
+
+  /** Raising the level may give every key a token and a new row, for which the heap has no room beside a second copy. */
+  #dropKeys(): void {
+    if (this.#catalog === null || this.hasDroppedKeys) return;
+    const machine = this.#parts.newMachine();
+    machine.checkpoints.restoreMeta(this.#catalog.meta);
+    for (const row of this.#catalog.rows) machine.checkpoints.restoreRow(row);
+    // This reports the missing rows.
+    machine.checkpoints.finishRestore(this.#group.machine.appliedIndex);
+    this.#parts.replaceMachine(machine);
+    this.hasDroppedKeys = true;
   }
 
   #openCheckpoint(): SnapshotView | null {

@@ -49,8 +49,8 @@ suite("backup/migrate", (test) => {
 
     assert.equal([result.machine.level, result.machine.appliedIndex], [REPLAY_FLOOR, 2]);
     assert.is(result.stored?.oldLevel, 2);
-    // Today's rules would have given the hash the first token.
-    assert.equal(tokensOf(result, "a", "h"), ["1", "2"]);
+    // Today's rules would have given the hash the lower token.
+    assert.equal(tokensOf(result, "a", "h"), ["3", "4"]);
   });
 
   test("the live machine continues after the entry that raises the state", () => {

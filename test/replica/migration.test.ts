@@ -122,6 +122,26 @@ suite("replica/migration", (test) => {
     assert.equal([checkpoints(), node.disk.openViews], [before, 0]);
   });
 
+  test("[U4] before the raising entry, the live machine drops its keys and keeps its catalog", () => {
+    const world = recorded("level-16-replaced").start();
+    const catalogOf = ({ core: { catalog } }: TestNode): unknown[] => [
+      catalog.userNames(),
+      catalog.tenantNames().map((name) => catalog.tenant(name)),
+      catalog.clusterMap,
+    ];
+    const hasDropped = (node: TestNode): boolean =>
+      node.group(0).migration?.hasDroppedKeys === true;
+    const before = new Map<TestNode, unknown[]>();
+    world.until("a node has dropped its keys", () => {
+      for (const node of world.up) if (!hasDropped(node)) before.set(node, catalogOf(node));
+      return world.up.some(hasDropped);
+    });
+
+    const node = present(world.up.find(hasDropped), "found");
+    assert.ok(node.core.catalog.tenantNames().length > 0);
+    assert.equal([catalogOf(node), node.group(0).summary.counts(0).keys], [before.get(node), 0]);
+  });
+
   test("[U4] requests that arrive during the migration run after it", () => {
     const recording = recorded("release-0-14-absent");
     const world = recording.start();
