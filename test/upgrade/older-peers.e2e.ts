@@ -85,18 +85,23 @@ suite(
     test(`nodes of ${LAST_RELEASE.version} keep a level that their option holds, until they restart without it`, async () => {
       const root = await releasedBuild(LAST_RELEASE.commit);
       const hold = ["--hold-feature-level", String(LOW_LEVEL)];
-      await withUnstartedCluster({ root, args: ARGS }, async (cluster) => {
-        await cluster.start([1, 2, 3], hold);
+      // Node 1 must also judge the hold while it hosts only some groups.
+      const args = ["--groups", "4", "--replicas", "3", "--balance-interval", "200ms"];
+      await withUnstartedCluster({ root, nodes: 4, args }, async (cluster) => {
+        await cluster.start([1, 2, 3, 4], hold);
         await untilLevel(cluster, LOW_LEVEL);
+        await until("node 1 lacks a group", async () =>
+          (await cluster.status(1))?.groups.some(({ hosted }) => hosted === false),
+        );
         await takeLocks(cluster, 1, "before");
 
         await cluster.node(1).restart(CHECKOUT);
-        for (const id of [2, 3])
+        for (const id of [2, 3, 4])
           await untilLogged(cluster, id, `restart node ${id} without --hold-feature-level`);
         const locks = await takeLocks(cluster, 2, "meanwhile");
-        assert.equal(await levelsOf(cluster, [2, 3]), [LOW_LEVEL]);
+        assert.equal(await levelsOf(cluster, [2, 3, 4]), [LOW_LEVEL]);
 
-        for (const id of [2, 3]) await cluster.node(id).restart(root);
+        for (const id of [2, 3, 4]) await cluster.node(id).restart(root);
         await assertUpgraded(cluster, locks, LEAST_FEATURE_LEVEL);
         await assertEqualReplicas(cluster);
       });
