@@ -28,7 +28,7 @@ const FULL_STATUS = map({
   node: 1, cluster: "blue", version: "0.7.0", clients: map({ host: "a", plain: 2, tls: 3 }),
   "uptime-ms": 4, "disk-failure": "full",
   nodes: [map({
-    node: 5, address: "b:1", connected: 0, voter: 1, "feature-level": 6, zone: "east", "held-level": 7,
+    node: 5, address: "b:1", connected: 0, voter: 1, "feature-level": 6, zone: "east",
     rejected: 1, "rejection-code": "cluster", reason: "why", "down-ms": 8, "replace-in-ms": 9, "not-replaced": "off",
   })],
   groups: [map({

@@ -5,6 +5,7 @@ import { keySlot, KeySlots } from "../../src/base/key-slots.ts";
 import { PACKET_ROWS } from "../../src/base/limits.ts";
 import { OK } from "../../src/base/reply.ts";
 import { NO_OP } from "../../src/group/no-op.ts";
+import { DEFAULT_TIMINGS } from "../../src/group/timings.ts";
 import { FEATURE_LEVEL, LEAST_FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
 import { moveOperation } from "../../src/machine/moves/move-steps.ts";
@@ -169,7 +170,7 @@ suite("router/moves", (test) => {
       assert.is(world.answered(send(world.node(2), get("a"))), "me");
 
       client.close();
-      world.pass(2_000);
+      world.pass(DEFAULT_TIMINGS.sessionGraceMs + 1_000);
 
       assert.is(world.answered(send(world.node(2), get("a"))), null);
     }

@@ -315,7 +315,7 @@ suite("cluster/abandon", (test) => {
     const waiting = ask(LOST, 1, { waitMs: 3_600_000 });
     scene.lose(5, 6);
 
-    scene.assertRefused("1 HOLD 1000", /clients use leases of up to 6000 ms/);
+    scene.assertRefused("1 HOLD 1000", /clients use leases of up to 8000 ms/);
     scene.recover("1 HOLD 1000 FORCEHOLD");
     world.pass(1_000);
 
