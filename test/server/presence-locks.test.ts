@@ -26,6 +26,7 @@ suite("server/presence-locks", (test) => {
       assert.is(count(), '[["job",1]]');
 
       if (isCutOff) fleet.inject("cut-from-peers", 3, 60_000);
+      fleet.cluster.network.dismissed.add(3);
       fleet.connect(2).send([["PAXOS.REMOVENODE", "3"]], () => undefined);
       let last = "";
       for (let round = 0; round < 300 && last !== '[["job",0]]'; round += 1) {
@@ -43,7 +44,8 @@ suite("server/presence-locks", (test) => {
     const other = subscribe(fleet, "worker", "job");
 
     fleet.inject("cut-from-peers", 3, 60_000);
-    fleet.pass(4_000);
+    // The others count a removed node for one request timeout.
+    fleet.pass(4_800);
 
     assert.equal([holder.isClosed, other.isClosed], [true, false]);
   });
