@@ -154,7 +154,7 @@ export class TrialClient {
       this.#lowAtMs = this.#world.events.nowMs;
   }
 
-  /** Allowed by upgrading.md: "Until the level rises, the cluster lacks the features and corrections" */
+  // Allowed by upgrading.md: "Until the level rises, the cluster lacks the features and corrections"
   #fail(rule: string, key: string, startMs: number): void {
     this.#checkLevel();
     if (startMs > this.#lowAtMs) throw new Violation(rule, key);
