@@ -32,7 +32,8 @@ suite(
           await node.kill();
         });
         await postgres.start();
-        await withPaxlock(options, async (node) => {
+        const args = [...options.args, "--history-owners", "text"];
+        await withPaxlock({ ...options, args }, async (node) => {
           const client = await node.client();
           for (const key of keys) {
             await use(client, key, "new");
