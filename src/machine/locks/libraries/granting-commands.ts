@@ -11,19 +11,13 @@ const GRANTING: ReadonlySet<string> = new Set([
 ]);
 
 export function mayGrantHolds(keyspace: Keyspace, operation: Operation): boolean {
-  switch (operation.kind) {
-    case "expire":
-    case "rename":
-    case "copy":
-      return mayHaveHolds(keyspace, operation.db, operation.key, false);
-    case "command": {
-      const name = operation.args[0]?.toLowerCase() ?? "";
-      const { db, keys } = operation;
-      return GRANTING.has(name) && mayHaveHolds(keyspace, db, keys[0] ?? "", name === "hsetex");
-    }
-    default:
-      return false;
-  }
+  const { kind } = operation;
+  if (kind === "expire" || kind === "rename" || kind === "copy")
+    return mayHaveHolds(keyspace, operation.db, operation.key, false);
+  if (kind !== "command") return false;
+  const { db, args, keys } = operation;
+  const name = args[0]?.toLowerCase() ?? "";
+  return GRANTING.has(name) && mayHaveHolds(keyspace, db, keys[0] ?? "", name === "hsetex");
 }
 
 function mayHaveHolds(keyspace: Keyspace, db: number, key: string, creates: boolean): boolean {
