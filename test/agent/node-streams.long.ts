@@ -37,7 +37,7 @@ const FUZZED_COMMANDS = [
 ];
 
 suite("streams on a simulated node", (test) => {
-  test("an agent of an earlier revision finds the node unready, keeps its link, and gets an error for each stream", () => {
+  test("an agent of an earlier revision finds the node stalled, keeps its link, and gets an error for each stream", () => {
     const node = new TestNode();
     for (const revision of [null, 2, 3]) {
       const link = new TestLink(node, node.frontEnd, revision);
@@ -45,8 +45,8 @@ suite("streams on a simulated node", (test) => {
       node.pass(3_000);
 
       assert.equal(
-        link.frames.map((frame) => (frame.kind === "status" ? frame.state : frame.kind)),
-        ["revision", "unready", "unready", "close"],
+        link.frames.map((frame) => (frame.kind === "status" ? frame.stalledMs : frame.kind)),
+        ["revision", 60_000, 60_000, "close"],
       );
       assert.match(JSON.stringify(link.frames.at(-1)), "upgrade it to 0.14.0 or later");
       assert.not.ok(link.socket.destroyed);
