@@ -86,7 +86,7 @@ export class AbandonedReplicas {
   find(group: GroupId): SurvivingReplica | null {
     const running = this.#replica.find(group);
     const machine = (running ?? this.#stopped.get(group))?.machine;
-    // A replica at the end of its migration cannot show its leases.
+    // A replica whose migration has dropped its keys can show its leases only once it has stopped.
     if (machine === undefined || running?.migration?.hasDroppedKeys === true) return null;
     const { inspect, appliedIndex } = machine;
     const tail = running === undefined ? [] : acceptedTail(running);

@@ -1,11 +1,11 @@
 /**
  * Brings one replica's state up to the replay floor, with the frozen machine. `README.md` has the invariants.
  *
- *     loading ── the checkpoint is loaded ─▶ replaying ── an entry raises the level ─▶ installing
+ *     scanning ─▶ loading ── the checkpoint is loaded ─▶ replaying ── an entry raises the level ─▶ installing
  *
  * Installing any snapshot ends the migration. If that of a peer is below the floor too, the replica starts a new one.
  */
-import { assert, fail } from "../base/assert.ts";
+import { assert, fail, present } from "../base/assert.ts";
 import type { LogIndex, Millis, WallMillis } from "../base/ids.ts";
 import type { SnapshotView, Storage, StoredRow } from "../base/ports.ts";
 import { mergedRows, rowsOf } from "../base/stored-rows.ts";
@@ -34,6 +34,7 @@ const RETRY_MS: Millis = 1_000;
 
 type Stage =
   | { readonly kind: "new" | "closed" }
+  | { readonly kind: "scanning"; readonly view: SnapshotView }
   | { readonly kind: "loading"; readonly frozen: FrozenMachine; readonly view: SnapshotView }
   | { readonly kind: "replaying"; readonly frozen: FrozenMachine }
   | { readonly kind: "installing"; readonly changes: FrozenChanges; retryTick: number };
@@ -46,6 +47,8 @@ interface Parts {
   readonly storage: Storage;
   readonly budget: SliceBudget;
   newFrozen(): FrozenMachine;
+  /** True if the heap may have no room for a second copy of the node's state. */
+  isMemoryShort(): boolean;
   newMachine(): Machine;
   /** Replaces the live machine with one that has the same log index. */
   replaceMachine(machine: Machine): void;
@@ -90,13 +93,14 @@ export class Migration {
   get hasWork(): boolean {
     const { kind } = this.#stage;
     if (kind === "replaying") return this.#current !== null || !this.#group.backlog.isEmpty;
-    return kind === "loading" || (kind === "new" && !this.#context.isStopping);
+    return kind === "new" ? !this.#context.isStopping : kind === "scanning" || kind === "loading";
   }
 
   /** Takes one short step. If work remains, the other groups wait for the next turn. */
   work(): void {
     if (this.#stage.kind === "new" && !this.#context.isStopping) this.#begin();
-    if (this.#stage.kind === "loading") this.#load(this.#stage.frozen, this.#stage.view);
+    if (this.#stage.kind === "scanning") this.#scan(this.#stage.view);
+    else if (this.#stage.kind === "loading") this.#load(this.#stage.frozen, this.#stage.view);
     else if (this.#stage.kind === "replaying") this.#replay(this.#stage.frozen);
     if (this.hasWork) this.#parts.budget.spend();
   }
@@ -123,7 +127,7 @@ export class Migration {
 
   /** Releases the frozen machine and the checkpoint. Idempotent. */
   close(): void {
-    if (this.#stage.kind === "loading") this.#stage.view.close();
+    if ("view" in this.#stage) this.#stage.view.close();
     this.#stage = { kind: "closed" };
   }
 
@@ -131,22 +135,37 @@ export class Migration {
     const { id, machine } = this.#group;
     const detail = `feature level ${machine.level}, log index ${this.appliedIndex}`;
     this.#context.onEvent({ kind: "migration", group: id, state: "begun", detail });
-    const frozen = this.#parts.newFrozen();
     const view = this.#openCheckpoint();
-    assert(view === null || frozen.restoreMeta(view.meta), "the frozen machine reads old metadata");
-    const meta = view && decodeGroupMeta(view.meta)?.machine;
-    if (meta) this.#catalog = { meta, rows: [] };
-    this.#stage = view === null ? { kind: "replaying", frozen } : { kind: "loading", frozen, view };
+    if (view === null) {
+      this.#stage = { kind: "replaying", frozen: this.#parts.newFrozen() };
+      return;
+    }
+    const { machine: meta } = present(decodeGroupMeta(view.meta), "the live machine has read it");
+    this.#catalog = { meta, rows: [] };
+    this.#stage = { kind: "scanning", view };
+  }
+
+  /** Collects the catalog. */
+  #scan(scanned: SnapshotView): void {
+    const rows = scanned.next(STEP_BYTES);
+    for (const { bytes } of rows) {
+      const row = isStringRow(bytes) ? null : decodeStateRow(bytes);
+      if (row !== null && isCatalogRow(row)) this.#catalog?.rows.push(row);
+    }
+    if (rows.length > 0) return;
+    scanned.close();
+    if (this.#parts.isMemoryShort()) this.#dropKeys();
+    const frozen = this.#parts.newFrozen();
+    const view = present(this.#openCheckpoint(), "it has just been scanned");
+    assert(frozen.restoreMeta(view.meta), "the frozen machine reads old metadata");
+    this.#stage = { kind: "loading", frozen, view };
   }
 
   /** The live machine has loaded the same rows, so they are not damaged. */
   #load(frozen: FrozenMachine, view: SnapshotView): void {
     const rows = view.next(STEP_BYTES);
-    for (const { bytes } of rows) {
+    for (const { bytes } of rows)
       assert(frozen.restoreRow(bytes), "the frozen machine reads old rows");
-      const row = isStringRow(bytes) ? null : decodeStateRow(bytes);
-      if (row !== null && isCatalogRow(row)) this.#catalog?.rows.push(row);
-    }
     if (rows.length > 0) return;
     view.close();
     const fault = frozen.finishRestore(view.appliedIndex);
@@ -190,7 +209,7 @@ export class Migration {
     this.tick();
   }
 
-  /** Raising the level may give every key a token and a new row, for which the heap has no room beside a second copy. */
+  /** Makes room in the heap, at the latest for the raising entry, which may give every key a token and a new row. */
   #dropKeys(): void {
     if (this.#catalog === null || this.hasDroppedKeys) return;
     const machine = this.#parts.newMachine();

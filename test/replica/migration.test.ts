@@ -142,6 +142,19 @@ suite("replica/migration", (test) => {
     assert.equal([catalogOf(node), node.group(0).summary.counts(0).keys], [before.get(node), 0]);
   });
 
+  test("a node that is more than half full drops its keys first, and keeps every lock", () => {
+    const recording = recorded("level-16-replaced");
+    const world = recording.start([]);
+    for (const node of world.nodes) {
+      node.start();
+      node.core.replica.startedFull = true;
+    }
+    world.pass(1);
+
+    assert.ok(world.up.every((node) => node.group(0).migration?.hasDroppedKeys));
+    recording.check(world);
+  });
+
   test("[U4] requests that arrive during the migration run after it", () => {
     const recording = recorded("release-0-14-absent");
     const world = recording.start();
