@@ -16,7 +16,7 @@ import { checkExpected } from "../storage/folder.ts";
 import { DATA_FILE, type FolderMeta } from "../storage/format.ts";
 import { readFolderIdentity } from "../storage/read-only.ts";
 import { CommandFailed, UsageError, warn } from "./output/complain.ts";
-import { CHECK_COMMAND } from "./own-commands.ts";
+import { CHECK_COMMAND } from "./commands/check.ts";
 import { splitOptions } from "./own-options.ts";
 import { loadNodeConfiguration } from "./serve.ts";
 

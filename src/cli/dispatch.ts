@@ -39,9 +39,9 @@ async function run(argv: readonly string[]): Promise<void> {
       process.exitCode = EXIT.usage;
       return;
     default: {
-      const found = COMMANDS.find(({ name }) => name === command);
+      const found = COMMANDS.get(command);
       if (found === undefined) throw new UsageError(unknownCommand(command));
-      const problem = found.needsPosix ? platformProblem(`paxlock ${command}`) : null;
+      const problem = found.definition.needsPosix ? platformProblem(`paxlock ${command}`) : null;
       if (asksForHelp(rest)) help([command, ...rest]);
       else if (problem !== null) throw new CommandFailed(problem);
       else await (await found.load())(rest);

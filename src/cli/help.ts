@@ -2,7 +2,8 @@
 import type { Option, OptionName } from "../config/options.ts";
 import { environmentName, OPTIONS, SECTIONS } from "../config/options.ts";
 import { describeBounds, describeDefault, describeUnit } from "../config/values.ts";
-import { COMMANDS, type Page } from "./command-table.ts";
+import { COMMANDS } from "./command-table.ts";
+import type { Command } from "./commands/definition.ts";
 
 const WIDTH = 92;
 
@@ -23,17 +24,16 @@ const COMMON_OPTIONS: ReadonlySet<string> = new Set<OptionName>([
 
 /** The summary of every command, including `help`. */
 export const SUMMARIES: ReadonlyMap<string, string> = new Map([
-  ...COMMANDS.map(({ name, summary }) => [name, summary] as const),
+  ...Array.from(COMMANDS, ([name, { definition }]) => [name, definition.summary] as const),
   ["help", "Explains a command and its options: paxlock help serve."],
 ]);
 
 /** The text of `paxlock --help`. */
 export function generalHelp(): string {
   const width = Math.max(...[...SUMMARIES.keys()].map((name) => name.length)) + 2;
-  const advanced = COMMANDS.filter(({ isAdvanced }) => isAdvanced).map(({ name }) => name);
   const lines = (isAdvanced: boolean): string[] =>
     [...SUMMARIES]
-      .filter(([name]) => advanced.includes(name) === isAdvanced)
+      .filter(([name]) => (COMMANDS.get(name)?.definition.isAdvanced ?? false) === isAdvanced)
       .map(([name, meaning]) => `  ${name.padEnd(width)}${meaning}`);
   return [
     "paxlock: a distributed lock server that speaks the Redis protocol.",
@@ -64,12 +64,13 @@ export function generalHelp(): string {
 /** Returns the help page of a command, or null for an unknown command. `showsAll` includes the rare options of serve. */
 export function commandHelp(name: string, showsAll = false): string | null {
   if (name === "help") return generalHelp();
-  const page = COMMANDS.find((command) => command.name === name)?.page;
-  if (page === undefined) return null;
-  return page === "server options" ? serveHelp(showsAll) : pageText(page);
+  const command = COMMANDS.get(name)?.definition;
+  if (command === undefined) return null;
+  return "options" in command ? pageText(command) : serveHelp(showsAll);
 }
 
-function pageText({ command, does, usage, paragraphs }: Page): string {
+function pageText(command: Command): string {
+  const { does, usage, paragraphs } = command;
   const lines = [`paxlock ${command.name}: ${does}`, "", `Usage: ${usage}`];
   for (const paragraph of paragraphs) lines.push("", ...wrap(paragraph, ""));
   lines.push("", "Options:");

@@ -13,7 +13,7 @@ import { scan } from "../storage/recovery.ts";
 import { complain, EXIT, UsageError } from "./output/complain.ts";
 import type { DumpRange } from "./log-text.ts";
 import { dump, lineText } from "./log-text.ts";
-import { LOG_DUMP_COMMAND } from "./own-commands.ts";
+import { LOG_DUMP_COMMAND } from "./commands/log.ts";
 import { ownNumber, splitOptions } from "./own-options.ts";
 
 /** Output is buffered and written in chunks of this size. */

@@ -14,7 +14,7 @@ import { ambiguityOf, parseDuration, showDuration } from "../config/quantities.t
 import { unknownName } from "../config/unknown-name.ts";
 import { quote } from "../config/values.ts";
 import { UsageError } from "./output/complain.ts";
-import type { OwnCommand, OwnOption } from "./own-commands.ts";
+import type { Command, CommandOption } from "./commands/definition.ts";
 
 export interface SplitOptions {
   /** The command's own options by name. A flag without a value maps to the empty string. */
@@ -28,7 +28,7 @@ export interface SplitOptions {
 }
 
 /** Splits the arguments that follow the command name. Throws a `UsageError` if they are invalid. */
-export function splitOptions(argv: readonly string[], command: OwnCommand): SplitOptions {
+export function splitOptions(argv: readonly string[], command: Command): SplitOptions {
   const { operands: names = [], takesCommand = false } = command;
   const dashes = takesCommand ? argv.indexOf("--") : -1;
   const args = dashes < 0 ? argv : argv.slice(0, dashes);
@@ -73,7 +73,7 @@ type Token = NonNullable<ReturnType<typeof parseArgs>["tokens"]>[number];
  */
 const NEGATIVE_NUMBER = /^-(\d+(\.\d+)?|inf)$/;
 
-function tokenize(args: readonly string[], command: OwnCommand): readonly Token[] {
+function tokenize(args: readonly string[], command: Command): readonly Token[] {
   const options: ParseArgsConfig["options"] = {};
   for (const { name } of OPTIONS) options[name] = { type: "string" };
   for (const { name, alias = name, placeholder } of command.options) {
@@ -89,7 +89,7 @@ function tokenize(args: readonly string[], command: OwnCommand): readonly Token[
   });
 }
 
-function serveOption(name: string, command: OwnCommand): { readonly placeholder: string } {
+function serveOption(name: string, command: Command): { readonly placeholder: string } {
   const option = command.rejectsServeOptions ? undefined : findOption(name);
   if (option !== undefined) return option;
   // `parseArgs` takes the value in `--=value` for a name, and that value may be a password.
@@ -99,7 +99,7 @@ function serveOption(name: string, command: OwnCommand): { readonly placeholder:
 /** Returns the empty string for a flag. */
 function valueOf(
   { rawName, value, inlineValue }: Extract<Token, { kind: "option" }>,
-  { placeholder }: Pick<OwnOption, "placeholder">,
+  { placeholder }: Pick<CommandOption, "placeholder">,
 ): string {
   if (placeholder === undefined) {
     if (value !== undefined) throw new UsageError(`${rawName} takes no value`);
@@ -112,7 +112,7 @@ function valueOf(
   return value;
 }
 
-function joined(before: string | undefined, { repeats }: OwnOption, value: string): string {
+function joined(before: string | undefined, { repeats }: CommandOption, value: string): string {
   return before === undefined || repeats !== true ? value : `${before},${value}`;
 }
 
@@ -156,13 +156,13 @@ export function ownDuration(
   );
 }
 
-function unknownOption(name: string, command: OwnCommand): string {
+function unknownOption(name: string, command: Command): string {
   const names = command.options.map((each) => `--${each.name}`);
   if (!command.rejectsServeOptions) names.push(...OPTIONS.map((each) => `--${each.name}`));
   return `unknown option ${unknownName(`--${name}`, names)}; ${seeHelp(command)}`;
 }
 
-function seeHelp({ name }: OwnCommand): string {
+function seeHelp({ name }: Command): string {
   return `see "paxlock help ${name.split(" ")[0] ?? name}"`;
 }
 

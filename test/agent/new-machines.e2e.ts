@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { Redis } from "ioredis";
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
-import { INIT_PORTS } from "../../src/cli/own-commands.ts";
+import { INIT_PORTS } from "../../src/cli/commands/init.ts";
 import { agentConnector } from "../../src/client/index.ts";
 import { withPrograms } from "../sdk/driver.ts";
 import { ManagedProcess } from "../support/managed-process.ts";

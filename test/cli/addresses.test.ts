@@ -5,7 +5,7 @@ import * as assert from "uvu/assert";
 import { formatEndpoint } from "../../src/base/address.ts";
 import { clusterConnector } from "../../src/cli/connection/auto-join.ts";
 import { importOptions } from "../../src/cli/import/options.ts";
-import { STATUS_COMMAND } from "../../src/cli/own-commands.ts";
+import { STATUS_COMMAND } from "../../src/cli/commands/status.ts";
 import { loadProcessConfiguration, splitOptions } from "../../src/cli/own-options.ts";
 import { targetOf, type Target } from "../../src/cli/connection/target.ts";
 import { clientSettings } from "../../src/client/options.ts";

@@ -12,15 +12,15 @@ import { suite } from "../support/suite.ts";
 const options: readonly Option[] = OPTIONS;
 
 function allHelp(): string {
-  const own = COMMANDS.map(({ name }) => commandHelp(name, true));
+  const own = [...COMMANDS.keys()].map((name) => commandHelp(name, true));
   return [generalHelp(), ...own].join("\n");
 }
 
 suite("cli/help", (test) => {
   test("general help names every command", () => {
-    for (const { name, summary } of COMMANDS) {
+    for (const [name, { definition }] of COMMANDS) {
       assert.ok(generalHelp().includes(`  ${name}`), name);
-      assert.ok(generalHelp().includes(summary), name);
+      assert.ok(generalHelp().includes(definition.summary), name);
     }
   });
 
@@ -51,9 +51,9 @@ suite("cli/help", (test) => {
   });
 
   test("the help of every other command includes every field of its option definitions", () => {
-    for (const { name: topic, page } of COMMANDS) {
-      if (page === "server options") continue;
-      const { name, options: own } = page.command;
+    for (const [topic, { definition }] of COMMANDS) {
+      if (!("options" in definition)) continue;
+      const { name, options: own } = definition;
       const text = commandHelp(topic)?.replaceAll(/\s+/g, " ") ?? "";
       assert.match(text, `paxlock ${name}: `);
       for (const { name: option, placeholder, meaning, default: value } of own) {

@@ -1,18 +1,16 @@
 /** Options of commands other than `serve` are either recognised or rejected with a one-line error. */
 import * as assert from "uvu/assert";
-import {
-  BREAK_COMMAND,
-  EXEC_COMMAND,
-  LOCAL_COMMAND,
-  LOG_DUMP_COMMAND,
-  STATUS_COMMAND,
-  type OwnCommand,
-} from "../../src/cli/own-commands.ts";
+import { BREAK_COMMAND } from "../../src/cli/commands/break.ts";
+import type { Command } from "../../src/cli/commands/definition.ts";
+import { EXEC_COMMAND } from "../../src/cli/commands/exec.ts";
+import { LOCAL_COMMAND } from "../../src/cli/commands/local.ts";
+import { LOG_DUMP_COMMAND } from "../../src/cli/commands/log.ts";
+import { STATUS_COMMAND } from "../../src/cli/commands/status.ts";
 import { ownDuration, ownNumber, splitOptions } from "../../src/cli/own-options.ts";
 import { suite } from "../support/suite.ts";
 import { valueOrUsageError } from "./usage-error.ts";
 
-function refusal(command: OwnCommand, ...argv: readonly string[]): string {
+function refusal(command: Command, ...argv: readonly string[]): string {
   const split = valueOrUsageError(() => splitOptions(argv, command));
   assert.type(split, "string", argv.join(" "));
   return typeof split === "string" ? split : "";

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { setImmediate } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { awaitAgent } from "../../src/cli/agent/readiness.ts";
-import { AGENT_COMMAND } from "../../src/cli/own-commands.ts";
+import { AGENT_COMMAND } from "../../src/cli/commands/agent.ts";
 import { splitOptions } from "../../src/cli/own-options.ts";
 import { loadConfiguration } from "../../src/config/load.ts";
 import { suite } from "../support/suite.ts";

@@ -8,7 +8,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync
 import { join } from "node:path";
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
-import { INIT_PORTS } from "../../src/cli/own-commands.ts";
+import { INIT_PORTS } from "../../src/cli/commands/init.ts";
 import { printed } from "../sdk/printed.ts";
 import { ManagedProcess } from "../support/managed-process.ts";
 import { paxlockCommand } from "../support/paxlock-process.ts";

@@ -13,7 +13,7 @@ import { parse } from "yaml";
 import { present } from "../../src/base/assert.ts";
 import { podAt } from "../../src/cli/kubernetes/members.ts";
 import type { SyncSettings } from "../../src/cli/kubernetes/settings.ts";
-import { AGENT_COMMAND } from "../../src/cli/own-commands.ts";
+import { AGENT_COMMAND } from "../../src/cli/commands/agent.ts";
 import { splitOptions } from "../../src/cli/own-options.ts";
 import type { Configuration } from "../../src/config/configuration.ts";
 import { VERSION } from "../../src/config/version.ts";

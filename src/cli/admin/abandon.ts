@@ -11,7 +11,7 @@ import { addressOf } from "../connection/target.ts";
 import { CommandFailed, EXIT, Unavailable, UsageError } from "../output/complain.ts";
 import type { PlanRow } from "../output/plan.ts";
 import { canAsk, mayProceed, showPlan } from "../output/plan.ts";
-import { ABANDON_COMMAND } from "../own-commands.ts";
+import { ABANDON_COMMAND } from "../commands/abandon.ts";
 import { ownDuration, splitOptions } from "../own-options.ts";
 import type { PlannedAbandonment } from "./layout.ts";
 import { readAbandoned, readAbandonPlan } from "./layout.ts";

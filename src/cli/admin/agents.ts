@@ -8,7 +8,7 @@ import { askFleet, askStatus } from "../connection/node-status.ts";
 import { addressOf } from "../connection/target.ts";
 import { table } from "../output/columns.ts";
 import { CommandFailed, complain, EXIT, warn } from "../output/complain.ts";
-import { AGENTS_COMMAND } from "../own-commands.ts";
+import { AGENTS_COMMAND } from "../commands/agents.ts";
 import { splitOptions } from "../own-options.ts";
 
 /** Exceeds the time for which a node waits for a frozen peer's list. */

@@ -7,7 +7,7 @@ import { failureOf, withNode } from "../connection/cluster-client.ts";
 import { NodeUnreachable, type NodeClient } from "../connection/node-client.ts";
 import { addressOf, databaseOf } from "../connection/target.ts";
 import { Unavailable, UsageError } from "../output/complain.ts";
-import { CALL_COMMAND, CALL_TIMEOUT_MS } from "../own-commands.ts";
+import { CALL_COMMAND, CALL_TIMEOUT_MS } from "../commands/call.ts";
 import { ownDuration, splitOptions } from "../own-options.ts";
 
 const QUOTED = /"[^"\\\n]*(?:\\[^\n][^"\\\n]*)*"|'[^'\\\n]*(?:\\[^\n][^'\\\n]*)*'/g;

@@ -6,7 +6,7 @@ import { NODE_ID_MAX } from "../../base/limits.ts";
 import { closest } from "../../config/closest.ts";
 import { quote } from "../../config/values.ts";
 import { UsageError } from "../output/complain.ts";
-import { MEMBER_COMMAND, MEMBER_TIMEOUT_MS } from "../own-commands.ts";
+import { MEMBER_COMMAND, MEMBER_TIMEOUT_MS } from "../commands/member.ts";
 import type { SplitOptions } from "../own-options.ts";
 import { ownDuration, splitOptions } from "../own-options.ts";
 

@@ -12,7 +12,7 @@ import { follow, PENDING, type Pending } from "../connection/retry.ts";
 import { addressOf } from "../connection/target.ts";
 import { CommandFailed, EXIT, Unavailable, UsageError } from "../output/complain.ts";
 import { Progress } from "../output/progress.ts";
-import { MOVE_COMMAND } from "../own-commands.ts";
+import { MOVE_COMMAND } from "../commands/move.ts";
 import { ownNumber, splitOptions } from "../own-options.ts";
 import type { MoveProgress } from "./layout.ts";
 import { readMoves } from "./layout.ts";

@@ -11,7 +11,8 @@ import { NodeUnreachable, type NodeAddress, type NodeClient } from "../connectio
 import { PENDING, repeat, timeSinceFailure, timeSinceProgress } from "../connection/retry.ts";
 import { addressOf } from "../connection/target.ts";
 import { CommandFailed, EXIT, UsageError, warn } from "../output/complain.ts";
-import { RESTART_COMMAND, RESTART_DEFAULTS, STATUS_WAIT_MS } from "../own-commands.ts";
+import { RESTART_COMMAND, RESTART_DEFAULTS } from "../commands/restart.ts";
+import { STATUS_WAIT_MS } from "../commands/status.ts";
 import { ownDuration, splitOptions } from "../own-options.ts";
 import { askView, beforeStop, cannotServe, ownStatus } from "./status.ts";
 

@@ -11,7 +11,7 @@ import { follow, PENDING, type Pending } from "../connection/retry.ts";
 import { addressOf } from "../connection/target.ts";
 import { CommandFailed, Unavailable, UsageError } from "../output/complain.ts";
 import { mayProceed, showPlan } from "../output/plan.ts";
-import { SPLIT_COMMAND } from "../own-commands.ts";
+import { SPLIT_COMMAND } from "../commands/split.ts";
 import { splitOptions } from "../own-options.ts";
 import type { SplitProgress } from "./layout.ts";
 import { readSplit } from "./layout.ts";

@@ -37,7 +37,7 @@ import {
 import { addressOf } from "../connection/target.ts";
 import { CommandFailed, complain, EXIT, warn } from "../output/complain.ts";
 import { Screen } from "../output/screen.ts";
-import { STATUS_COMMAND, STATUS_WAIT_MS } from "../own-commands.ts";
+import { STATUS_COMMAND, STATUS_WAIT_MS } from "../commands/status.ts";
 import { ownNumber, splitOptions } from "../own-options.ts";
 import type { Layout } from "./layout.ts";
 import { askLayout } from "./layout.ts";

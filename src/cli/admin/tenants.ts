@@ -8,7 +8,8 @@ import { addressOf } from "../connection/target.ts";
 import { shown } from "../locks/locks-text.ts";
 import { table } from "../output/columns.ts";
 import { CommandFailed, complain, EXIT } from "../output/complain.ts";
-import { STATUS_WAIT_MS, TENANTS_COMMAND } from "../own-commands.ts";
+import { STATUS_WAIT_MS } from "../commands/status.ts";
+import { TENANTS_COMMAND } from "../commands/tenants.ts";
 import { splitOptions } from "../own-options.ts";
 
 /** The fields of one tenant in TENANT LIST and TENANT USAGE, by their names. */

@@ -9,7 +9,7 @@ import { askPeers, askStatus } from "../connection/node-status.ts";
 import { follow, PENDING, type Pending, timeSinceProgress } from "../connection/retry.ts";
 import { addressOf } from "../connection/target.ts";
 import { CommandFailed, EXIT, Unavailable } from "../output/complain.ts";
-import { VERIFY_COMMAND } from "../own-commands.ts";
+import { VERIFY_COMMAND } from "../commands/verify.ts";
 import { splitOptions } from "../own-options.ts";
 
 /** The pause after a step is this multiple of its duration, which leaves most of each node's time to its clients. */

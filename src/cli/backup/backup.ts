@@ -13,7 +13,7 @@ import {
   UsageError,
   warn,
 } from "../output/complain.ts";
-import { BACKUP_COMMAND } from "../own-commands.ts";
+import { BACKUP_COMMAND } from "../commands/backup.ts";
 import { splitOptions } from "../own-options.ts";
 import { unlessStopped } from "../unless-stopped.ts";
 import type { Progress } from "./download.ts";

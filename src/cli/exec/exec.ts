@@ -28,7 +28,7 @@ import { messageOf, withClient } from "../connection/lock-client.ts";
 import { complain, EXIT, UsageError, warn } from "../output/complain.ts";
 import { MinimumHold } from "./exec-min-hold.ts";
 import { ExecSignals, suspendSelf } from "./exec-signals.ts";
-import { EXEC_COMMAND, EXEC_MS } from "../own-commands.ts";
+import { EXEC_COMMAND, EXEC_MS } from "../commands/exec.ts";
 import { ownDuration, ownNumber, splitOptions, type SplitOptions } from "../own-options.ts";
 
 const PRIORITY_MAX = 9;

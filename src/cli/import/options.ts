@@ -11,7 +11,7 @@ import { splitPatterns } from "../../machine/keyspace/pattern-list.ts";
 import { readAuthorities, readKeyPair, TlsFileError } from "../../transport/tls-files.ts";
 import { UsageError } from "../output/complain.ts";
 import type { NodeAddress } from "../connection/node-client.ts";
-import { IMPORT_COMMAND } from "../own-commands.ts";
+import { IMPORT_COMMAND } from "../commands/import.ts";
 import { splitOptions } from "../own-options.ts";
 import { addressOf, databaseOf } from "../connection/target.ts";
 

@@ -7,7 +7,7 @@ import { formatEndpoint } from "../../base/address.ts";
 import { addressOf, targetOf } from "../connection/target.ts";
 import { findPodAt } from "../kubernetes/members.ts";
 import { CommandFailed, UsageError, warn } from "../output/complain.ts";
-import { APP_AGENT_PORT, APP_COMMAND, APP_LIMITS, SUGGESTED_AGENT_PORT } from "../own-commands.ts";
+import { APP_AGENT_PORT, APP_COMMAND, APP_LIMITS, SUGGESTED_AGENT_PORT } from "../commands/app.ts";
 import { loadProcessConfiguration, ownNumber, splitOptions } from "../own-options.ts";
 import { AGENT_CONF, IDENTITY_DIRECTIVE } from "./agent-units.ts";
 import {

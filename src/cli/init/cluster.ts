@@ -3,7 +3,7 @@ import { formatEndpoint, formatPeers } from "../../base/address.ts";
 import { errorMessage } from "../../base/error-message.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { CommandFailed } from "../output/complain.ts";
-import { INIT_PORTS } from "../own-commands.ts";
+import { INIT_PORTS } from "../commands/init.ts";
 import type { Directory } from "./directory.ts";
 
 export const ADMIN = "admin";

@@ -1,7 +1,7 @@
 /** `paxlock password`: changes a generated password in two steps, between which the old and the new one both work. */
 import { addressOf } from "../connection/target.ts";
 import { CommandFailed, UsageError, warn } from "../output/complain.ts";
-import { PASSWORD_COMMAND } from "../own-commands.ts";
+import { PASSWORD_COMMAND } from "../commands/password.ts";
 import { splitOptions } from "../own-options.ts";
 import {
   appDirectory,

@@ -15,7 +15,7 @@ import {
 import { checkAgents } from "../init/old-passwords.ts";
 import { identityOf, passwordRules, userField, type Request } from "../init/users.ts";
 import { CommandFailed, UsageError } from "../output/complain.ts";
-import { APP_AGENT_PORT, APP_LIMITS } from "../own-commands.ts";
+import { APP_AGENT_PORT, APP_LIMITS } from "../commands/app.ts";
 import type { Api } from "./api.ts";
 import { Secret } from "./secret.ts";
 import type { Login, SyncSettings, User } from "./settings.ts";

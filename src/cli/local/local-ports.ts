@@ -2,7 +2,7 @@
 import { createServer } from "node:net";
 import type { Configuration } from "../../config/configuration.ts";
 import { CommandFailed, warn } from "../output/complain.ts";
-import { LOCAL_AGENT_PORT } from "../own-commands.ts";
+import { LOCAL_AGENT_PORT } from "../commands/local.ts";
 
 /** A node's peer port is its client port plus this offset. */
 export const PEER_PORT_DISTANCE = 10_000;

@@ -33,7 +33,7 @@ import { LocalNode } from "./local-node.ts";
 import { agentPort, firstSentinelPort, PEER_PORT_DISTANCE, takenPort } from "./local-ports.ts";
 import type { Shown, ShownNode } from "./local-text.ts";
 import { agentText, changes, isWhole, localScreen, tryLines } from "./local-text.ts";
-import { LOCAL_COMMAND, LOCAL_NODES } from "../own-commands.ts";
+import { LOCAL_COMMAND, LOCAL_NODES } from "../commands/local.ts";
 import { loadProcessConfiguration, ownNumber, splitOptions } from "../own-options.ts";
 import { Screen } from "../output/screen.ts";
 import { reachable } from "../connection/target.ts";

@@ -11,7 +11,8 @@ import { failureOf, withNode } from "../connection/cluster-client.ts";
 import { type NodeClient, NodeUnreachable } from "../connection/node-client.ts";
 import { addressOf, databaseOf } from "../connection/target.ts";
 import { CommandFailed, UsageError, warn } from "../output/complain.ts";
-import { HISTORY_COMMAND, LOCKS_SHOWN } from "../own-commands.ts";
+import { HISTORY_COMMAND } from "../commands/history.ts";
+import { LOCKS_SHOWN } from "../commands/locks.ts";
 import { ownNumber, splitOptions, type SplitOptions } from "../own-options.ts";
 import { eventsText, notesOf, stateText } from "./history-text.ts";
 

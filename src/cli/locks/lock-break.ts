@@ -14,7 +14,7 @@ import { confirm } from "../output/confirm.ts";
 import { fetchLock } from "./lock-info.ts";
 import { infoText, type ShownLock } from "./locks-text.ts";
 import { notesText, searchKey } from "./other-namespaces.ts";
-import { BREAK_COMMAND } from "../own-commands.ts";
+import { BREAK_COMMAND } from "../commands/break.ts";
 import { splitOptions } from "../own-options.ts";
 
 export async function breakLock(argv: readonly string[]): Promise<void> {

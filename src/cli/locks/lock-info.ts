@@ -3,7 +3,7 @@ import type { Client } from "../../client/client.ts";
 import { withClient } from "../connection/lock-client.ts";
 import { infoText, lockJson, type ShownLock } from "./locks-text.ts";
 import { notesText, searchKey } from "./other-namespaces.ts";
-import { INFO_COMMAND } from "../own-commands.ts";
+import { INFO_COMMAND } from "../commands/info.ts";
 import { splitOptions } from "../own-options.ts";
 
 /** The maximum number of waiters to show. */

@@ -13,7 +13,7 @@ import { untilStopped } from "../connection/retry.ts";
 import { databaseOf } from "../connection/target.ts";
 import { UsageError, warn } from "../output/complain.ts";
 import { Screen } from "../output/screen.ts";
-import { LOCKS_COMMAND, LOCKS_SHOWN } from "../own-commands.ts";
+import { LOCKS_COMMAND, LOCKS_SHOWN } from "../commands/locks.ts";
 import { ownNumber, splitOptions } from "../own-options.ts";
 import { unlessStopped } from "../unless-stopped.ts";
 import { lockJson, locksSignature, locksText, moreText, type ShownLock } from "./locks-text.ts";

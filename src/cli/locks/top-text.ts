@@ -3,7 +3,7 @@ import type { LockStats, PatternStats } from "../../admin/lock-stats.ts";
 import { leaseAdvice, missingNodesWarning } from "../../admin/lock-stats.ts";
 import { formatDuration } from "../../base/format-duration.ts";
 import { table } from "../output/columns.ts";
-import type { TOP_SORTS } from "../own-commands.ts";
+import type { TOP_SORTS } from "../commands/top.ts";
 
 type Sort = (typeof TOP_SORTS)[number];
 

@@ -11,7 +11,7 @@ import { untilStopped } from "../connection/retry.ts";
 import { addressOf, databaseOf } from "../connection/target.ts";
 import { CommandFailed, Unavailable, UsageError, warn } from "../output/complain.ts";
 import { Screen } from "../output/screen.ts";
-import { TOP_COMMAND, TOP_SHOWN, TOP_SORTS } from "../own-commands.ts";
+import { TOP_COMMAND, TOP_SHOWN, TOP_SORTS } from "../commands/top.ts";
 import { ownNumber, splitOptions } from "../own-options.ts";
 import { unlessStopped } from "../unless-stopped.ts";
 import { sorted, topText } from "./top-text.ts";
