@@ -18,7 +18,7 @@ export const MEGABYTE = 1024 * 1024;
 export const MEMORY_MB_MAX = 70;
 
 /** Runs both measurements, and starts with the other one in each round. */
-async function inTurn<T>(
+async function inOrder<T>(
   round: number,
   direct: () => Promise<T>,
   throughAgent: () => Promise<T>,
@@ -42,7 +42,7 @@ export async function measureSaturation(run: AgentRun): Promise<void> {
       const ports = agents.map(({ port }) => port);
       for (let round = 0; round < rounds; round += 1) {
         const before = moves();
-        const [direct, failed] = await inTurn(round, saturate(nodes), saturate(ports));
+        const [direct, failed] = await inOrder(round, saturate(nodes), saturate(ports));
         record("saturated, direct: failed pairs", direct, "count");
         record("saturated, three agents: failed pairs", failed, "count");
         record("saturated, three agents: additional failed pairs", failed - direct, "count", 0);
@@ -88,7 +88,7 @@ async function compareCpu(
       await withPairs({ ...load, ports: [port], tls: access?.tls }, async (runDirect) =>
         withPairs({ ...load, ports: [agent.port] }, async (runAgent) => {
           for (let round = short ? 0 : -WARM_UP_ROUNDS; round < rounds; round += 1) {
-            const [[direct = NaN], [all = NaN, own = NaN]] = await inTurn(
+            const [[direct = NaN], [all = NaN, own = NaN]] = await inOrder(
               round,
               microsPerPair(runDirect),
               microsPerPair(runAgent),
@@ -132,7 +132,7 @@ export async function measureOverhead(run: AgentRun): Promise<void> {
         record("agent's start until it is ready", performance.now() - startMs, "ms", 500);
         await latencies(agent.port)();
         const node = agent.nodePort ?? NaN;
-        const [direct, slower] = await inTurn(round, latencies(node), latencies(agent.port));
+        const [direct, slower] = await inOrder(round, latencies(node), latencies(agent.port));
         record("agent's added median latency", median(slower) - median(direct), "ms", 0.5);
         record("agent's added p99 latency", quantile(slower, 0.99) - quantile(direct, 0.99), "ms");
         const megabytes = residentBytes([agent.pid]) / MEGABYTE;

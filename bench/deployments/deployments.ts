@@ -77,7 +77,7 @@ async function measureStage(
   const { roundTripMs, fsyncMs } = DELAYS[topology];
   const working = new Set(testbeds);
   /** A system that fails leaves the stage, so that the other results are not lost. */
-  const inTurn = async (
+  const inOrder = async (
     takers: readonly Testbed<Subject>[],
     step: string,
     first: number,
@@ -97,7 +97,7 @@ async function measureStage(
 
   const hasDelays = roundTripMs > 0 || fsyncMs > 0;
   const cold = new Set(run.short ? [] : loads.map(({ lock }) => lock));
-  await inTurn(testbeds, "start", 0, async (testbed) => {
+  await inOrder(testbeds, "start", 0, async (testbed) => {
     // Paxlock would remember short round trips, so the links are delayed from the start.
     delayLinks(testbed.network, roundTripMs);
     await testbed.startAll();
@@ -107,18 +107,18 @@ async function measureStage(
     const takers = testbeds.filter(({ system }) => takesLock(system, load.lock));
     // Idle servers get slower again, so a warm-up directly precedes its loads.
     if (cold.delete(load.lock)) {
-      await inTurn(takers, "warm-up", 0, async (testbed) => {
+      await inOrder(takers, "warm-up", 0, async (testbed) => {
         if (hasDelays) await warmUpWithDelays(testbed, run);
         else if (!(await warmUp(testbed, closedLoad(load.lock), run)))
           run.report.stillRising.push(`${topology}, ${testbed.system.name}, ${load.lock} lock`);
       });
-      await inTurn(takers, "uncounted round", 0, async (testbed) => {
+      await inOrder(takers, "uncounted round", 0, async (testbed) => {
         await measure(testbed, hasDelays ? load : closedLoad(load.lock), run);
       });
     }
     const samples = new Map(takers.map((testbed) => [testbed, [] as Sample[]]));
     for (let round = 1; round <= run.rounds; round += 1) {
-      await inTurn(takers, `${loadName(load)}, round ${round}`, round, async (testbed) => {
+      await inOrder(takers, `${loadName(load)}, round ${round}`, round, async (testbed) => {
         const sample = await measure(testbed, load, { ...run, seed: round, roundTripMs });
         samples.get(testbed)?.push(sample);
       });

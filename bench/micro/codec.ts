@@ -10,7 +10,7 @@ import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import type { StateRow } from "../../src/machine/state.ts";
 import { decodeEntry, encodeEntry } from "../../src/wire/entry-codec.ts";
-import { decodeTurn, writeTurn } from "../../src/wire/log-codec.ts";
+import { decodeCommitRecord, writeCommitRecord } from "../../src/wire/log-codec.ts";
 import { decodeStateRow, encodeStateRow } from "../../src/wire/state-codec.ts";
 import { measureCases, type Case } from "../measure.ts";
 
@@ -87,23 +87,23 @@ function turnCases(): Case[] {
     return { group, index: 123_456, ballot: 257, value };
   });
   const writer = new ByteWriter();
-  writeTurn(writer, 123_456, records);
+  writeCommitRecord(writer, 123_456, records);
   // The storage reuses one buffer for all turns, and so does the case below.
   const bytes = writer.take();
-  if (typeof decodeTurn(bytes) === "string") throw new Error("the turn was not read");
+  if (typeof decodeCommitRecord(bytes) === "string") throw new Error("the turn was not read");
   return [
     {
       name: `write a turn, record of one of ${GROUPS} groups`,
       operations: GROUPS,
       run: () => {
         writer.reset();
-        writeTurn(writer, 123_456, records);
+        writeCommitRecord(writer, 123_456, records);
       },
     },
     {
       name: `decode a turn, record of one of ${GROUPS} groups`,
       operations: GROUPS,
-      run: () => decodeTurn(bytes),
+      run: () => decodeCommitRecord(bytes),
     },
   ];
 }

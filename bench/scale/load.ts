@@ -141,6 +141,6 @@ export class Load {
   };
 }
 
-export function inTurn(lines: readonly Line[]): Route {
+export function inOrder(lines: readonly Line[]): Route {
   return (_, number) => lines[number % lines.length];
 }

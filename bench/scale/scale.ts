@@ -11,7 +11,7 @@ import type { Table } from "../manual/table.ts";
 import { pivot } from "../manual/table.ts";
 import { summarize, type Summary } from "../statistics.ts";
 import { untilBalanced } from "./balanced.ts";
-import { inTurn, Load, UNLOCK, type Demand, type Route } from "./load.ts";
+import { inOrder, Load, UNLOCK, type Demand, type Route } from "./load.ts";
 import { SlotRouter } from "./slot-router.ts";
 import { ask, pidsOf, Testbed, timersFor, type CapacityRun } from "./testbed.ts";
 
@@ -126,9 +126,9 @@ async function prepare(testbed: Testbed, nodes: number, run: CapacityRun): Promi
   );
   const routes = {
     "route by slot": router.route,
-    "spread evenly": inTurn(lines),
-    "spread over agents": inTurn(agentLines),
-    "all on one node": inTurn(lines.slice(0, 1)),
+    "spread evenly": inOrder(lines),
+    "spread over agents": inOrder(agentLines),
+    "all on one node": inOrder(lines.slice(0, 1)),
   };
   const setup = { pids: pidsOf(cluster), routes };
   if (!run.short) await warmUp(setup);

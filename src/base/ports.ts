@@ -31,7 +31,7 @@ export interface Clock {
 
 /** Deferred calls. A simulator runs them in virtual time. */
 export interface Scheduler {
-  /** Runs `task` once, after the input of the present event-loop turn has been read. */
+  /** Runs `task` once, after the input of the present event loop iteration has been read. */
   defer(task: () => void): void;
   /** Runs `task` once after at least `delayMs`; returns a function that cancels it. */
   after(delayMs: Millis, task: () => void): () => void;
@@ -47,7 +47,7 @@ export interface Hashes {
  * A log record: a value that a group's acceptor has accepted.
  *
  * The storage receives records instead of bytes, because it packs the records of all groups from one
- * event-loop turn into one stored value (`wire/log-codec.ts`). Each commit is then a single append to the
+ * event loop iteration into one stored value (`wire/log-codec.ts`). Each commit is then a single append to the
  * log.
  */
 export interface AcceptedRecord {
@@ -108,7 +108,7 @@ export interface StorageDamage {
   readonly needsCommit: boolean;
 }
 
-/** One atomic disk commit, with the records that all of the node's groups produced in this event-loop turn. */
+/** One atomic disk commit, with the records that all of the node's groups produced in this event loop iteration. */
 export interface Commit {
   /** Newly accepted values, in the order accepted; a log index may come again under a higher ballot. */
   readonly log: readonly AcceptedRecord[];

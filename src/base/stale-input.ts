@@ -4,14 +4,14 @@
  * During a pause, a client may time out, close its connection and continue on another node. Running its old
  * request afterwards could release a lock that the client has since acquired. After a pause, a node or an agent
  * therefore reads its sockets for three event loop iterations before it runs any command, and rejects the
- * input of connections that turn out to be closed.
+ * input of connections that iteration out to be closed.
  */
 import type { Millis } from "./ids.ts";
 import { RATE_BURST_MS } from "./limits.ts";
 import type { Clock, Scheduler } from "./ports.ts";
 
 /** The number of event loop iterations after which an earlier disconnect has certainly been read. */
-const TURNS = 3;
+const ITERATIONS = 3;
 
 /** A connection whose commands can wait. */
 export interface HeldConnection {
@@ -29,11 +29,11 @@ export class StaleInput<T extends HeldConnection> {
   /** The last time at which this process is known to have been running. */
   #ranMs: Millis;
   /** Counts the event loop iterations during which connections were held. */
-  #turn = 0;
+  #iteration = 0;
   /** The held connections, each with the iteration in which its wait began. */
   readonly #held = new Map<T, number>();
   /** The iteration of the last accept. Clients that are still in the listen queue may have connected long ago. */
-  #acceptedTurn = 0;
+  #acceptedIteration = 0;
   #isLooking = false;
 
   constructor(
@@ -66,17 +66,17 @@ export class StaleInput<T extends HeldConnection> {
   hold(): void {
     // An existing delay is not extended, so a node whose iterations are all slow still serves its clients.
     for (const connection of this.#connections()) this.#holdOne(connection);
-    this.#acceptedTurn = this.#turn;
+    this.#acceptedIteration = this.#iteration;
     if (this.#isLooking) return;
     this.#isLooking = true;
-    this.#lookNextTurn();
+    this.#lookNextIteration();
   }
 
   /** Call this for a new connection, before reading its input. */
   accepted(connection: T): void {
     this.look();
     if (!this.#isLooking) return;
-    this.#acceptedTurn = this.#turn;
+    this.#acceptedIteration = this.#iteration;
     this.#holdOne(connection);
   }
 
@@ -87,17 +87,18 @@ export class StaleInput<T extends HeldConnection> {
 
   #holdOne(connection: T): void {
     if (this.#held.has(connection)) return;
-    this.#held.set(connection, this.#turn);
+    this.#held.set(connection, this.#iteration);
     connection.readFirst();
   }
 
-  #lookNextTurn(): void {
+  #lookNextIteration(): void {
     this.#scheduler.defer(() => {
-      this.#turn += 1;
-      const lastTurn = this.#turn - TURNS;
-      for (const [connection, turn] of this.#held) if (turn <= lastTurn) this.ended(connection);
-      this.#isLooking = this.#held.size > 0 || this.#acceptedTurn > lastTurn;
-      if (this.#isLooking) this.#lookNextTurn();
+      this.#iteration += 1;
+      const lastIteration = this.#iteration - ITERATIONS;
+      for (const [connection, iteration] of this.#held)
+        if (iteration <= lastIteration) this.ended(connection);
+      this.#isLooking = this.#held.size > 0 || this.#acceptedIteration > lastIteration;
+      if (this.#isLooking) this.#lookNextIteration();
     });
   }
 }

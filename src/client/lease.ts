@@ -67,7 +67,7 @@ export class Lease {
   #span: LeaseSpan;
   #state: "held" | "stopped" | LockLostError = "held";
   /** Only one renewal is in progress at a time. */
-  readonly #inTurn = oneAtATime();
+  readonly #serially = oneAtATime();
 
   constructor(clock: Clock, options: LeaseOptions, granted: LeaseSpan) {
     this.#clock = clock;
@@ -102,7 +102,7 @@ export class Lease {
    * lost, and with `TypeError` if it was released.
    */
   async renew(ttlMs?: number): Promise<void> {
-    await this.#inTurn(async () => {
+    await this.#serially(async () => {
       const leaseMs = ttlMs ?? this.#ttlMs;
       this.#checkHeld();
       try {
@@ -168,7 +168,7 @@ export class Lease {
     try {
       await change();
     } finally {
-      void this.#inTurn(async () => {
+      void this.#serially(async () => {
         if (this.#overlap === overlap) this.#overlap = null;
         return Promise.resolve();
       });
@@ -192,7 +192,7 @@ export class Lease {
   }
 
   #renewAutomatically(): void {
-    void this.#inTurn(async () => {
+    void this.#serially(async () => {
       for (;;) {
         // After a suspend, report an expired lease before sending anything.
         this.check();

@@ -2,8 +2,8 @@
 export function oneAtATime(): (task: () => Promise<void>) => Promise<void> {
   let last = Promise.resolve();
   return async (task) => {
-    const turn = last.then(task);
-    last = turn.catch(() => undefined);
-    return turn;
+    const result = last.then(task);
+    last = result.catch(() => undefined);
+    return result;
   };
 }

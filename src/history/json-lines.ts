@@ -26,19 +26,19 @@ export class JsonLinesSink implements HistorySink {
   }
 
   async store(batch: HistoryBatch): Promise<number> {
-    return this.#inTurn(async () => this.#write(batch));
+    return this.#serially(async () => this.#write(batch));
   }
 
   /** Old lines are left to the operator's log rotation. This only checks that the destination can be opened. */
   async expire(): Promise<void> {
-    await this.#inTurn(async () => this.#output.append(""));
+    await this.#serially(async () => this.#output.append(""));
   }
 
   async close(): Promise<void> {
-    await this.#inTurn(async () => this.#output.close());
+    await this.#serially(async () => this.#output.close());
   }
 
-  async #inTurn<Result>(task: () => Promise<Result>): Promise<Result> {
+  async #serially<Result>(task: () => Promise<Result>): Promise<Result> {
     const result = this.#idle.then(task);
     this.#idle = result.catch(() => undefined);
     return result;

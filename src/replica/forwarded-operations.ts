@@ -20,11 +20,11 @@ import type { OriginSink, RequestContext } from "../group/request.ts";
 import type { Operation } from "../machine/operation.ts";
 import { replyBytes } from "../resp/reply-size.ts";
 import type { ForwardedMessage, ForwardMessage } from "../wire/peer-messages.ts";
-import type { Admission } from "./admission.ts";
+import type { ForwardFilter } from "./forward-filter.ts";
 import type { GroupState } from "./group-state.ts";
 import type { LeaderReads } from "./leader-reads.ts";
 import type { Proposals } from "./proposals.ts";
-import type { TurnBudgets } from "./turn-budgets.ts";
+import type { CycleBudgets } from "./cycle-budgets.ts";
 
 type Outcome = ForwardedMessage["outcome"];
 
@@ -93,8 +93,8 @@ class ForwardedSink implements OriginSink, RequestContext, ReplyAddress {
 interface Parts {
   readonly proposals: Proposals;
   readonly reads: LeaderReads;
-  readonly admission: Admission;
-  readonly budgets: TurnBudgets;
+  readonly admission: ForwardFilter;
+  readonly budgets: CycleBudgets;
 }
 
 export class ForwardedOperations {
@@ -102,8 +102,8 @@ export class ForwardedOperations {
   readonly #context: PeerContext;
   readonly #proposals: Proposals;
   readonly #reads: LeaderReads;
-  readonly #admission: Admission;
-  readonly #budgets: TurnBudgets;
+  readonly #admission: ForwardFilter;
+  readonly #budgets: CycleBudgets;
   readonly #origins = new Map<NodeId, Origin>();
 
   constructor(

@@ -5,7 +5,7 @@
  * 2. The read must follow a log entry: it joins a batch and runs at its position in that entry.
  * 3. Otherwise the state is read now, and the result is returned once a majority confirms the leadership.
  *
- * A heavy read also takes the second path once the turn's budget is spent, because entries are applied in slices. So does
+ * A heavy read also takes the second path once the cycle's budget is spent, because entries are applied in slices. So does
  * any read while a follower may have answered from an entry that the leader has not applied: it joins that entry.
  */
 import { present } from "../base/assert.ts";
@@ -79,7 +79,7 @@ export class LeaderReads {
     const reply = this.#readIfAffordable(operation);
     if (reply === undefined) return undefined;
     meter.count(operation);
-    // Only a turn of the replica loop renews the budget, and these reads cause none.
+    // Only a cycle of the replica loop renews the budget, and these reads cause none.
     if (this.#budget.isHalfSpent) this.#context.wake();
     return this.hasLease() && !this.#needsEntry ? reply : undefined;
   }

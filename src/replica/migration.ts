@@ -96,7 +96,7 @@ export class Migration {
     return kind === "new" ? !this.#context.isStopping : kind === "scanning" || kind === "loading";
   }
 
-  /** Takes one short step. If work remains, the other groups wait for the next turn. */
+  /** Takes one short step. If work remains, the other groups wait for the next cycle. */
   work(): void {
     if (this.#stage.kind === "new" && !this.#context.isStopping) this.#begin();
     if (this.#stage.kind === "scanning") this.#scan(this.#stage.view);

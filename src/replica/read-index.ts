@@ -1,7 +1,7 @@
 /**
  * Holds the reads of a leader that has no lease, until a majority shows that no other leader existed when they arrived
  * [P9]. The majority shows that by acknowledging a heartbeat round or an entry that was sent after the read arrived.
- * The reads of one turn share a round.
+ * The reads of one cycle share a round.
  */
 import type { LogIndex } from "../base/ids.ts";
 import { PENDING_READ_BYTES_MAX } from "../base/limits.ts";

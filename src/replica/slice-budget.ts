@@ -1,5 +1,5 @@
 /**
- * Limits the time and the reply bytes that heavy operations take in one turn of the replica loop. Their work is also
+ * Limits the time and the reply bytes that heavy operations take in one cycle of the replica loop. Their work is also
  * reported to the fair queue, which changes no result.
  */
 import type { Millis } from "../base/ids.ts";
@@ -56,14 +56,14 @@ export class SliceBudget implements Budget {
     return this.#startedMs - this.#slowAtMs < EXPECTED_MS;
   }
 
-  /** Starts a new turn. If `isWithheld`, no heavy operation may run in it. */
+  /** Starts a new cycle. If `isWithheld`, no heavy operation may run in it. */
   renew(isWithheld: boolean): void {
     this.#ms = 0;
     this.#bytes = 0;
     this.isSpent = isWithheld;
   }
 
-  /** Ends the turn's budget, because other work has taken its time. */
+  /** Ends the cycle's budget, because other work has taken its time. */
   spend(): void {
     this.isSpent = true;
   }

@@ -48,7 +48,7 @@ export const PAUSE = {
   backPressure: 1 << 5,
   /** The client has sent SHUTDOWN. This pause never ends. */
   shutdown: 1 << 6,
-  /** The held command waits for its turn in the fair queue. */
+  /** The held command waits in the fair queue. */
   fairQueue: 1 << 7,
 } as const;
 
@@ -208,7 +208,7 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     if (!this.#lifecycle.isClosed && (this.pausedBy & PAUSE.backPressure) === 0) this.#runLater();
   }
 
-  takeTurn(): void {
+  resumeDispatch(): void {
     if ((this.pausedBy & PAUSE.backPressure) !== 0) this.resume();
     else this.#runLater();
   }
@@ -278,7 +278,7 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     // As for blocking commands, the waiting time does not count for SLOWLOG.
     this.chunkAtMs = this.#host.nowMs();
     command();
-    this.takeTurn();
+    this.resumeDispatch();
   }
 
   /** Call this when a heavy command has been answered. Returns true if input was waiting for that. */
@@ -334,7 +334,7 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     if (waitedMs !== null && waitedMs > this.#host.patienceMs) this.#lifecycle.end();
     if (this.#hasGivenUpOnWindow) this.#lifecycle.end();
     this.#host.inputEnded(this.#owner);
-    if (waitedMs !== null) this.takeTurn();
+    if (waitedMs !== null) this.resumeDispatch();
     // Buffered commands must run before the connection closes.
     if ((this.pausedBy & DELAYS_CLOSE) === 0) this.#lifecycle.end();
   }
@@ -342,11 +342,11 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
   #clientReset(): void {
     // The client may have sent an unlock without waiting for the reply.
     const waitedMs = this.#host.intake.leave(this);
-    if (waitedMs !== null && waitedMs <= this.#host.patienceMs) this.takeTurn();
+    if (waitedMs !== null && waitedMs <= this.#host.patienceMs) this.resumeDispatch();
     if ((this.pausedBy & PAUSE.heavyWindow) === 0) return;
     if (this.#hasGivenUpOnWindow || this.window.isShrinking) return;
     this.window.close();
-    this.takeTurn();
+    this.resumeDispatch();
   }
 
   /** For a client that is closing: true if it has waited for so long that it may have continued on another node. */
@@ -398,7 +398,7 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
       (this.pausedBy & PAUSE.shutdown) === 0 &&
       !this.#mustPause()
     ) {
-      if (!isExempt && this.#mustWaitForTurn()) break;
+      if (!isExempt && this.#mustWaitForIntake()) break;
       isExempt = false;
       if (this.#lag?.starts(this.#offset, this.chunkAtMs) === true && !this.isResending)
         this.#overdueThrough = this.#owner.session.inputBytes;
@@ -460,7 +460,7 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     }
   }
 
-  #mustWaitForTurn(): boolean {
+  #mustWaitForIntake(): boolean {
     const { intake } = this.#host;
     const { bufferedBytes } = this.#decoder;
     // The last commands of a closing client run at once, before those that it may send on a new connection.

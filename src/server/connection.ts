@@ -2,7 +2,7 @@
  * One client connection, as commands see it: a command replies at once, defers its reply or blocks.
  *
  *     socket ─▶ ConnectionInput ─▶ Dispatcher ─▶ reply at once, or a PendingReply in the queue
- *     socket ◀─ one write per turn ◀─ ConnectionOutput ◀─ head of the ReplyQueue
+ *     socket ◀─ one write per flush ◀─ ConnectionOutput ◀─ head of the ReplyQueue
  *
  * {@link ConnectionLifecycle} closes the connection. A client that exceeds the output limit is disconnected.
  */
@@ -341,14 +341,14 @@ export class Connection implements ReplyOwner, Subscriber, AnonymousClient {
    * Runs a command once all earlier commands are answered, and reads no further command until then. Other clients must
    * not see its effect before the effects of the earlier commands.
    */
-  inTurn(command: () => void): void {
+  inOrder(command: () => void): void {
     if (this.#output.queue.length === 0) command();
     else this.input.postpone(command);
   }
 
-  /** Like {@link inTurn}, but the leader must also have applied the writes that this node has answered early. */
+  /** Like {@link inOrder}, but the leader must also have applied the writes that this node has answered early. */
   onceConfirmed(command: () => void): void {
-    this.inTurn(() => {
+    this.inOrder(() => {
       if (this.lane.unconfirmedGroups === 0) command();
       else {
         this.holdBack(command);
@@ -357,7 +357,7 @@ export class Connection implements ReplyOwner, Subscriber, AnonymousClient {
     });
   }
 
-  /** Like {@link inTurn}, but the command also waits until {@link release} is called. */
+  /** Like {@link inOrder}, but the command also waits until {@link release} is called. */
   holdBack(command: () => void): void {
     this.input.holdBack(command);
   }
@@ -417,7 +417,7 @@ export class Connection implements ReplyOwner, Subscriber, AnonymousClient {
     if (pending.replyBytes > HEAP_REPLY_BYTES_MAX) this.#encode(pending);
     const hasOpened = pending.isHeavy && this.input.endWindowPause();
     if (this.#output.queue.replyBytes > CONNECTION_REPLY_BYTES_MAX) this.cutOff();
-    else if (wasBlocked || hasOpened) this.input.takeTurn();
+    else if (wasBlocked || hasOpened) this.input.resumeDispatch();
     else if ((this.input.pausedBy & PAUSE.backPressure) !== 0) this.input.resume();
   }
 

@@ -390,11 +390,11 @@ export class Dispatcher {
   /** A pipeline barrier: calls `begin` after all earlier commands are answered, and delays later ones until its reply. */
   #runAlone(connection: Connection, begin: () => void): void {
     const { tracked } = connection;
-    connection.inTurn(() => {
+    connection.inOrder(() => {
       connection.tracked = tracked;
       begin();
       connection.tracked = null;
-      connection.inTurn(() => undefined);
+      connection.inOrder(() => undefined);
     });
   }
 

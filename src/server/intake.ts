@@ -9,7 +9,7 @@
  *                                      └─▶ waited too long ─▶ commands get TRYAGAIN
  *
  * Each iteration uses its budget before it rejects anything, so an overloaded node keeps doing useful work. A few deep
- * pipelines, such as a bulk load, get their turns quickly and are only slowed down. `InputLag` applies the same time
+ * pipelines, such as a bulk load, are served quickly and are only slowed down. `InputLag` applies the same time
  * limit to commands that wait in other places.
  */
 import type { Millis } from "../base/ids.ts";
@@ -40,7 +40,7 @@ export interface IntakeClient {
   /** True if the next command may have run on another node. It is never rejected, because its client needs the result. */
   readonly isResending: boolean;
   /** Runs buffered commands for as long as {@link Intake.admits} allows. */
-  takeTurn(): void;
+  resumeDispatch(): void;
 }
 
 export class Intake {
@@ -86,14 +86,14 @@ export class Intake {
     return BUFFERED_BYTES_MAX / this.#waiting.size;
   }
 
-  /** Returns true if the client's new input must wait for `takeTurn`, because the node is accepting connections. */
+  /** Returns true if the client's new input must wait for `resumeDispatch`, because the node is accepting connections. */
   postpones(client: IntakeClient): boolean {
     if (!this.backlog.isDraining) return false;
     if (!this.#yielding.has(client)) this.#yielding.set(client, this.#clock.monotonicMs());
     return true;
   }
 
-  /** Returns true if the client may dispatch one command. Otherwise the client waits for `takeTurn`. */
+  /** Returns true if the client may dispatch one command. Otherwise the client waits for `resumeDispatch`. */
   admits(client: IntakeClient): boolean {
     if (client === this.#current) {
       if (this.#left > 0) {
@@ -142,20 +142,20 @@ export class Intake {
   #endYield(): void {
     for (const client of this.#yielding.keys()) {
       this.#yielding.delete(client);
-      client.takeTurn();
+      client.resumeDispatch();
     }
-    this.#giveTurns();
+    this.#serveWaiting();
     this.#schedule();
   }
 
   readonly #serve = (): void => {
-    if (!this.backlog.isDraining) this.#giveTurns();
+    if (!this.backlog.isDraining) this.#serveWaiting();
     this.#isScheduled = false;
     if (this.#waiting.size > 0 || this.#started >= INTAKE_COMMANDS_MAX / 2) this.#schedule();
   };
 
   /** Renews the budget of commands for this event loop iteration, and spends it on the waiting connections. */
-  #giveTurns(): void {
+  #serveWaiting(): void {
     this.#started = 0;
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#servedMs > STEP_MS_MAX) this.#discountPause(nowMs);
@@ -164,9 +164,9 @@ export class Intake {
     let rejected = 0;
     for (const [client, sinceMs] of this.#waiting) {
       if (client.isReadFirst) continue;
-      if (this.#hasBudget) this.#started += this.#giveTurn(client, false);
+      if (this.#hasBudget) this.#started += this.#serveClient(client, false);
       else if (sinceMs >= lateMs || rejected >= REJECTIONS_MAX) break;
-      else if (!client.isResending) rejected += this.#giveTurn(client, true);
+      else if (!client.isResending) rejected += this.#serveClient(client, true);
     }
   }
 
@@ -178,13 +178,13 @@ export class Intake {
   }
 
   /** Returns the number of commands that the client dispatched. */
-  #giveTurn(client: IntakeClient, isRejecting: boolean): number {
+  #serveClient(client: IntakeClient, isRejecting: boolean): number {
     const allowed = isRejecting ? REJECTIONS_MAX : INTAKE_COMMANDS_MAX;
     this.#waiting.delete(client);
     this.#current = client;
     this.#left = allowed;
     this.#isRejecting = isRejecting;
-    client.takeTurn();
+    client.resumeDispatch();
     this.#current = null;
     return allowed - this.#left;
   }

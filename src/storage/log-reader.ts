@@ -52,14 +52,14 @@ export function readLog(
     });
     nextSequence = read.nextSequence;
     const { rest } = read;
-    const hasTurns = firstSequences.has(segment);
+    const hasCommits = firstSequences.has(segment);
     if (rest.kind !== "zeros") {
       if (damage !== null) throw damage;
       damage = corrupt(directory, `${segmentName(segment)}, byte ${read.position}`, rest.reason);
       if (rest.kind === "damaged") throw damage;
     }
-    if (hasTurns || segment === head.firstSegment || rest.kind !== "zeros") {
-      const position = hasTurns ? read.position : 0;
+    if (hasCommits || segment === head.firstSegment || rest.kind !== "zeros") {
+      const position = hasCommits ? read.position : 0;
       // Keep a copy for the rewrite. Reading the file again could miss data that was only in the page cache.
       end = {
         segment,

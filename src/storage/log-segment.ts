@@ -4,15 +4,15 @@
  * ```
  * segment = magic "PAXLOG\r\n"  version:u32 (1)  number:ordered  check:u32  zeros up to 32 bytes  frame …
  * frame   = 0xd7:u8  length:u32  check:u32  body (length bytes)  0xa5:u8
- * body    = length:u32 turn  (length:u32 promise) …                      see `wire/log-codec.ts`
+ * body    = length:u32 commit  (length:u32 promise) …                      see `wire/log-codec.ts`
  * ```
  *
- * One frame holds one commit: a *turn* (the accepted records, possibly none) and any new promises. Sequence
+ * One frame holds one commit: a *commit record* (the accepted records, possibly none) and any new promises. Sequence
  * numbers increase by one per frame, across segments. The first frame of a segment repeats all current
  * promises, so old segments are never needed for their promises.
  *
  * The frame header's checksum covers the segment number, position and length, and is seeded with the
- * directory's incarnation, so client data cannot be mistaken for a frame. Turns and promises have their own
+ * directory's incarnation, so client data cannot be mistaken for a frame. Commit records and promises have their own
  * checksums.
  *
  * **Torn writes and corruption.** A commit starts only after the previous one is durable, so only the last
@@ -28,7 +28,12 @@
 import { ByteReader, ByteWriter } from "../base/bytes.ts";
 import { crc32c } from "../base/crc32c.ts";
 import type { AcceptedRecord, PromiseRecord } from "../base/ports.ts";
-import { decodePromise, decodeTurn, writePromise, writeTurn } from "../wire/log-codec.ts";
+import {
+  decodePromise,
+  decodeCommitRecord,
+  writePromise,
+  writeCommitRecord,
+} from "../wire/log-codec.ts";
 
 /** The size of the segment header, which precedes the first frame. */
 export const SEGMENT_HEAD_BYTES = 32;
@@ -86,9 +91,9 @@ export function writeFrame(writer: ByteWriter, place: Place, content: FrameConte
   writer.u8(BEGIN_MARK);
   writer.u32(0);
   writer.u32(0);
-  const turn = beginPart(writer);
-  writeTurn(writer, content.sequence, content.records);
-  endPart(writer, turn);
+  const commit = beginPart(writer);
+  writeCommitRecord(writer, content.sequence, content.records);
+  endPart(writer, commit);
   for (const promise of content.promises) {
     const part = beginPart(writer);
     writePromise(writer, promise);
@@ -218,8 +223,8 @@ function decodeFrame(bytes: Uint8Array, position: number, end: number): FrameCon
   if (end > bytes.length) return "a write batch is truncated";
   if (bytes[end - FRAME_END_BYTES] !== END_MARK) return "the end of a write batch is damaged";
   const reader = new ByteReader(bytes.subarray(position + FRAME_HEAD_BYTES, end - FRAME_END_BYTES));
-  const turn = decodeTurn(reader.bytes(reader.u32()));
-  if (typeof turn === "string") return turn;
+  const commit = decodeCommitRecord(reader.bytes(reader.u32()));
+  if (typeof commit === "string") return commit;
   const promises: PromiseRecord[] = [];
   while (reader.remaining > 0) {
     const promise = decodePromise(reader.bytes(reader.u32()));
@@ -227,7 +232,7 @@ function decodeFrame(bytes: Uint8Array, position: number, end: number): FrameCon
     promises.push(promise);
   }
   if (reader.failed()) return "a part of a write batch is truncated";
-  return { sequence: turn.sequence, records: turn.records, promises };
+  return { sequence: commit.sequence, records: commit.records, promises };
 }
 
 /** The location of an expected frame, in a buffer that starts at a sector boundary. */

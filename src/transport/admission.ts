@@ -61,7 +61,7 @@ interface SeenLogEnd {
   revertedTo?: number;
 }
 
-export class Admission {
+export class PeerAdmission {
   /** The replicated list of the members' data directories. It overrules what this node has stored about a peer. */
   roster = EMPTY_ROSTER;
   readonly #host: AdmissionHost;

@@ -91,7 +91,7 @@ export class PeerLink {
     return this.#socket.writableLength;
   }
 
-  /** Sends a body, normally once per event-loop turn. Returns false if the link is closed or its queue is full. */
+  /** Sends a body, normally once per event loop iteration. Returns false if the link is closed or its queue is full. */
   send(body: Uint8Array): boolean {
     assert(body.length > 0, "a body is not empty");
     assert(body.length <= PEER_BODY_BYTES_MAX, "a body is within its bound");

@@ -31,7 +31,7 @@ import type {
 import { PROTECTIONS, type Protection } from "../base/protection.ts";
 import type { Roster } from "../base/roster.ts";
 import type { Acquaintances } from "./admission.ts";
-import { Admission } from "./admission.ts";
+import { PeerAdmission } from "./admission.ts";
 import type { AnswerOutcome } from "./answering.ts";
 import { Answer, TlsGate } from "./answering.ts";
 import type { Probed } from "./copy-check.ts";
@@ -115,7 +115,7 @@ export class PeerTransport implements Transport {
   readonly #answers = new Set<Answer>();
   readonly #probes = new Set<Dial>();
   readonly #rejections: Rejections;
-  readonly #admission: Admission;
+  readonly #admission: PeerAdmission;
   readonly #lookup: Lookup;
   /** This node's own address in the member list. */
   #recordedAddress = "";
@@ -134,7 +134,7 @@ export class PeerTransport implements Transport {
     this.#problems = new ProblemLog(options.log, this.#timing.repeatLogMs, () => performance.now());
     const { retryMsMax, handshakeMs } = this.#timing;
     this.#rejections = new Rejections(retryMsMax + handshakeMs, () => performance.now());
-    this.#admission = new Admission(
+    this.#admission = new PeerAdmission(
       {
         acquaintances: options.acquaintances,
         peer: (node) => this.#peers.get(node),

@@ -1,23 +1,23 @@
 /**
  * Encodes and decodes the acceptor's log records. This is a stored format, which must stay readable forever.
  *
- * Each commit writes one *turn*, which holds the newly accepted values of all groups:
+ * Each commit writes one *commit record*, which holds the newly accepted values of all groups:
  *
  * ```
- * turn    = version:u8 (1)  sequence:varint  count:varint  check:u32  record × count
+ * commit  = version:u8 (1)  sequence:varint  count:varint  check:u32  record × count
  * record  = check:u32  group:varint  index:varint  ballot:varint  length:varint  value
  * promise = version:u8 (1)  group:varint  ballot:varint  check:u32
  * ```
  *
- * Each `check` is a CRC-32C. In a turn header or promise it covers the preceding bytes, and in a record the
- * following bytes. The sequence number reveals a missing or misplaced turn.
+ * Each `check` is a CRC-32C. In a commit header or promise it covers the preceding bytes, and in a record the
+ * following bytes. The sequence number reveals a missing or misplaced commit.
  */
 import type { ByteWriter } from "../base/bytes.ts";
 import { ByteReader } from "../base/bytes.ts";
 import { crc32c } from "../base/crc32c.ts";
 import type { AcceptedRecord, PromiseRecord } from "../base/ports.ts";
 
-/** The format version of commit records (turns) and promises that this release writes and reads. */
+/** The format version of commit records and promises that this release writes and reads. */
 export const LOG_VERSION = 1;
 
 /** The minimum size of a record: its checksum and four varints. */
@@ -26,7 +26,7 @@ const LEAST_RECORD_BYTES = 8;
 const CHECK_BYTES = 4;
 
 /** The decoded log records of one commit. */
-export interface Turn {
+export interface CommitRecord {
   readonly sequence: number;
   /** The values are views into the bytes that were decoded. */
   readonly records: readonly AcceptedRecord[];
@@ -36,7 +36,7 @@ export interface Turn {
  * Appends the log records of one commit to the writer, copying each value once. All numbers must be integers from 0 to
  * 2^53 - 1.
  */
-export function writeTurn(
+export function writeCommitRecord(
   writer: ByteWriter,
   sequence: number,
   records: readonly AcceptedRecord[],
@@ -59,7 +59,7 @@ export function writeTurn(
 }
 
 /** Decodes the log records of one commit. Returns an error message for invalid input. */
-export function decodeTurn(bytes: Uint8Array): Turn | string {
+export function decodeCommitRecord(bytes: Uint8Array): CommitRecord | string {
   const reader = new ByteReader(bytes);
   const version = reader.u8();
   if (reader.failed()) return "the value is empty";

@@ -112,13 +112,13 @@ class ModelNode {
     const offset = this.#decided + 1;
     const facts = this.#factsAt(offset);
     const decision = this.#progress.decide(facts, {
-      isInTurn: this.#unanswered.length === 0,
+      isInOrder: this.#unanswered.length === 0,
       hasTransaction: this.#transaction !== null,
     });
     if (decision.action === "hold") {
       if (decision.until === "tie") this.frames.push({ kind: "tie", handle: 1, offset });
       this.#answerWrites();
-      return decision.until === "turn";
+      return decision.until === "order";
     }
     this.#decided = offset;
     if (decision.action === "close") this.#close();

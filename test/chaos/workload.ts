@@ -415,8 +415,8 @@ export class Load {
     hosts: readonly string[] = this.#hostsOf(index),
   ): Application {
     const first = index % hosts.length;
-    const inTurn = [...hosts.slice(first), ...hosts.slice(0, first)];
-    const application = new Application({ hosts: inTurn, Client });
+    const inOrder = [...hosts.slice(first), ...hosts.slice(0, first)];
+    const application = new Application({ hosts: inOrder, Client });
     this.#applications.push(application);
     return application;
   }

@@ -22,7 +22,7 @@ export function redlockLoad(name: string, ports: readonly number[], login?: Logi
   const heldUntilMs = new Map<string, number>();
   const end = new AbortController();
   let turns = 0;
-  const takeTurn = async (resource: string): Promise<void> => {
+  const resumeDispatch = async (resource: string): Promise<void> => {
     const lock = await redlock.acquire([resource], LEASE_MS);
     if (lock.expiration > Date.now()) {
       if ((heldUntilMs.get(resource) ?? 0) > Date.now()) faults.push(`${resource} has two holders`);
@@ -35,7 +35,7 @@ export function redlockLoad(name: string, ports: readonly number[], login?: Logi
   };
   const workers = Array.from({ length: 2 * RESOURCES }, async (_, index) => {
     while (!end.signal.aborted) {
-      await takeTurn(`${name}:${index % RESOURCES}`).catch((thrown: unknown) => {
+      await resumeDispatch(`${name}:${index % RESOURCES}`).catch((thrown: unknown) => {
         if (!(thrown instanceof ExecutionError)) faults.push(String(thrown));
       });
       await sleep(200 + index);

@@ -69,7 +69,7 @@ suite("replica/durability", (test) => {
 
     for (let index = 0; index < 100; index += 1) {
       world.write(0, setNx(`k${index}`, "v"));
-      // One event-loop turn may take in only some of them.
+      // One event loop iteration may take in only some of them.
       if (index % 40 === 0) world.scheduler.settle();
     }
     world.scheduler.settle();

@@ -17,7 +17,7 @@ class Loop {
   readonly client = {
     isReadFirst: false,
     isResending: false,
-    takeTurn: () => void (this.turns += 1),
+    resumeDispatch: () => void (this.turns += 1),
   };
   readonly intake = new Intake(
     {

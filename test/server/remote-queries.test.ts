@@ -55,7 +55,7 @@ function remoteNode(states: readonly (Partial<GroupQueries> | null)[]) {
     input: { isOverdue: false },
     session: fakeSession(),
     lane: new Lane(),
-    inTurn: (command: () => void) => command(),
+    inOrder: (command: () => void) => command(),
     expect: () => undefined,
     defer: () => ({}),
     countHeavy: () => undefined,

@@ -29,7 +29,7 @@ function dispatch(lines: readonly string[], changes: Partial<ServerPort>): strin
     input: { isOverdue: false },
     session: fakeSession(),
     commandAtMs: 0,
-    inTurn: (command: () => void) => command(),
+    inOrder: (command: () => void) => command(),
     reply: (reply: Reply) => events.push(String(textOf(reply))),
     destroy: () => events.push("destroyed"),
     end: () => events.push("closed"),

@@ -1,10 +1,10 @@
 /**
- * The handshake state of one simulated process. The production `Admission` makes every decision; this class gives it the
+ * The handshake state of one simulated process. The production `PeerAdmission` makes every decision; this class gives it the
  * identities and the disk that a `PeerTransport` would.
  */
 import type { NodeId } from "../../src/base/ids.ts";
 import type { Lineage } from "../../src/base/lineage.ts";
-import { Admission } from "../../src/transport/admission.ts";
+import { PeerAdmission } from "../../src/transport/admission.ts";
 import type { Identity, Refusal } from "../../src/transport/handshake.ts";
 import { splitRoleOf } from "../../src/transport/handshake.ts";
 import { PeerList } from "../../src/transport/peer-list.ts";
@@ -33,7 +33,7 @@ const MEMBER = { address: "member", link: null };
 
 export class SimHandshake {
   readonly options: HandshakeOptions;
-  readonly admission: Admission;
+  readonly admission: PeerAdmission;
   readonly list: PeerList;
   /** The other nodes in {@link list}. */
   peers: ReadonlySet<NodeId> = new Set();
@@ -54,7 +54,7 @@ export class SimHandshake {
     this.#start = { incarnation: disk.incarnation, boot: disk.boot, logEnd: disk.logEnd };
     const isMember = (node: NodeId): boolean =>
       this.peers.has(node) || (!checksMembers && splitRoleOf(this.lineage, node) !== "foreign");
-    this.admission = new Admission(
+    this.admission = new PeerAdmission(
       {
         acquaintances: {
           get: (node) => disk.peers.get(node),

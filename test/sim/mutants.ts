@@ -1872,7 +1872,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "each node starts a very long script at the same time",
-    file: "server/tenants/turns.ts",
+    file: "server/tenants/long-command-rota.ts",
     find: "return isHeard && Math.min(...others) >= turn.number;",
     replace: "return isHeard;",
     scenario: { file: "sim/fair-queue.long.ts", title: "take turns" },

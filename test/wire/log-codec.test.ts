@@ -3,7 +3,12 @@ import * as assert from "uvu/assert";
 import fc from "fast-check";
 import { ByteWriter } from "../../src/base/bytes.ts";
 import type { AcceptedRecord, PromiseRecord } from "../../src/base/ports.ts";
-import { decodePromise, decodeTurn, writePromise, writeTurn } from "../../src/wire/log-codec.ts";
+import {
+  decodePromise,
+  decodeCommitRecord,
+  writePromise,
+  writeCommitRecord,
+} from "../../src/wire/log-codec.ts";
 import { golden, released } from "../support/golden.ts";
 import { suite } from "../support/suite.ts";
 import { bitFlips, truncations } from "./damage.ts";
@@ -31,7 +36,7 @@ const small: readonly AcceptedRecord[] = [
 
 function pack(sequence: number, records: readonly AcceptedRecord[]): Uint8Array {
   const writer = new ByteWriter(1);
-  writeTurn(writer, sequence, records);
+  writeCommitRecord(writer, sequence, records);
   return writer.take();
 }
 
@@ -45,7 +50,7 @@ suite("wire/log-codec", (test) => {
   test("a batch of log records round-trips through its encoding", () => {
     fc.assert(
       fc.property(fc.maxSafeNat(), fc.array(record, { maxLength: 10 }), (sequence, records) => {
-        assert.equal(decodeTurn(pack(sequence, records)), { sequence, records });
+        assert.equal(decodeCommitRecord(pack(sequence, records)), { sequence, records });
       }),
       { numRuns: 300 },
     );
@@ -61,13 +66,13 @@ suite("wire/log-codec", (test) => {
 
   test("a record batch that is truncated at any byte is rejected", () => {
     for (const part of truncations(pack(5, small))) {
-      assert.type(decodeTurn(part), "string");
+      assert.type(decodeCommitRecord(part), "string");
     }
   });
 
   test("a record batch with any single bit flipped is rejected", () => {
     for (const [flipped, bit] of bitFlips(pack(5, small))) {
-      assert.type(decodeTurn(flipped), "string", `bit ${bit}`);
+      assert.type(decodeCommitRecord(flipped), "string", `bit ${bit}`);
     }
   });
 
@@ -84,20 +89,20 @@ suite("wire/log-codec", (test) => {
     const bytes = pack(5, small).slice();
     bytes[bytes.indexOf(9)] = 10;
 
-    assert.match(String(decodeTurn(bytes)), /record 1 of 2 \(group 3, log index 300\)/);
+    assert.match(String(decodeCommitRecord(bytes)), /record 1 of 2 \(group 3, log index 300\)/);
   });
 
   test("a newer log format is rejected with an error that names its version", () => {
     const bytes = pack(5, small).slice();
     bytes[0] = 2;
 
-    assert.match(String(decodeTurn(bytes)), /format 2, .* reads 1/);
+    assert.match(String(decodeCommitRecord(bytes)), /format 2, .* reads 1/);
   });
 
   test("the encoding of a record batch does not depend on the bytes before it", () => {
     const writer = new ByteWriter(1);
     writer.u32(7);
-    writeTurn(writer, 5, small);
+    writeCommitRecord(writer, 5, small);
 
     assert.equal(writer.take().slice(4), pack(5, small));
   });
@@ -106,15 +111,15 @@ suite("wire/log-codec", (test) => {
     const value = Uint8Array.from({ length: 300_000 }, (_, index) => index & 0xff);
     const records = [1, 2, 3].map((index) => ({ group: 1, index, ballot: 257, value }));
 
-    assert.equal(decodeTurn(pack(9, records).slice()), { sequence: 9, records });
-    assert.equal(decodeTurn(pack(10, small).slice()), { sequence: 10, records: small });
+    assert.equal(decodeCommitRecord(pack(9, records).slice()), { sequence: 9, records });
+    assert.equal(decodeCommitRecord(pack(10, small).slice()), { sequence: 10, records: small });
   });
 
   test("the golden record batch and promise of version 1 decode correctly, and encode to the same bytes", () => {
     const turn = golden("log-v1/turn", () => pack(2 ** 33, goldenRecords));
     const promise = golden("log-v1/promise", () => encodePromise({ group: 7, ballot: 65_793 }));
 
-    assert.equal(decodeTurn(turn), { sequence: 2 ** 33, records: goldenRecords });
+    assert.equal(decodeCommitRecord(turn), { sequence: 2 ** 33, records: goldenRecords });
     assert.equal(pack(2 ** 33, goldenRecords), turn);
     assert.equal(decodePromise(promise), { group: 7, ballot: 65_793 });
     assert.equal(encodePromise({ group: 7, ballot: 65_793 }), promise);

@@ -27,7 +27,7 @@ import {
 import { Workload } from "./workload.ts";
 
 /** Visits each machine once, if possible while the Sentinel clients use it. */
-async function inTurn(
+async function inOrder(
   cluster: DeployedCluster,
   visit: (machine: Machine) => Promise<void>,
 ): Promise<void> {
@@ -48,7 +48,7 @@ const PLANNED_WORK: Readonly<Record<string, (cluster: DeployedCluster) => Promis
   },
 
   async restart(cluster) {
-    await inTurn(cluster, async (machine) => cluster.start(machine));
+    await inOrder(cluster, async (machine) => cluster.start(machine));
   },
 
   async renewal(cluster) {
@@ -70,7 +70,7 @@ const PLANNED_WORK: Readonly<Record<string, (cluster: DeployedCluster) => Promis
   },
 
   async replacement(cluster) {
-    await inTurn(cluster, async (machine) => {
+    await inOrder(cluster, async (machine) => {
       await cluster.replace(machine);
       await cluster.makeLeader(machine);
     });

@@ -39,7 +39,7 @@ export async function restart(argv: readonly string[]): Promise<void> {
   await check(serve);
   const address = addressOf({ ...split, serve });
 
-  await awaitTurn(unit, address);
+  await awaitPermission(unit, address);
   process.stdout.write(`Restarting ${unit}.\n`);
   systemctl("restart", "--", unit);
   const { asked, nodes } = await awaitVoting(unit, address, timeoutMs);
@@ -70,7 +70,7 @@ function reporter(): (reason: string) => typeof PENDING {
 }
 
 /** Waits until the node may stop or has no process. A process that refuses connections may still vote. */
-async function awaitTurn(unit: string, address: NodeAddress): Promise<void> {
+async function awaitPermission(unit: string, address: NodeAddress): Promise<void> {
   const [waitFor, limit] = [reporter(), timeSinceFailure()];
   const step = async (): Promise<typeof PENDING | null> => {
     const pid = property(unit, "MainPID");

@@ -16,7 +16,7 @@ type Resolver = (
  */
 export function nodeLookup(resolver: Resolver = (...args) => lookup(...args)): LookupFunction {
   const queries = new Map<string, Promise<LookupAddress[]>>();
-  const turns = new Map<string, number>();
+  const rotations = new Map<string, number>();
   return (name, options, callback) => {
     const key = `${name} ${options.family ?? 0} ${options.hints ?? 0}`;
     const startedAtMs = performance.now();
@@ -32,11 +32,11 @@ export function nodeLookup(resolver: Resolver = (...args) => lookup(...args)): L
       });
     queries.set(key, query);
     // The random start spreads agents over the nodes.
-    const turn = turns.get(name) ?? Math.floor(Math.random() * 2 ** 16);
-    turns.set(name, turn + 1);
+    const rotation = rotations.get(name) ?? Math.floor(Math.random() * 2 ** 16);
+    rotations.set(name, rotation + 1);
     query.then(
       (addresses) => {
-        const all = rotated(addresses, turn);
+        const all = rotated(addresses, rotation);
         if (options.all === true) callback(null, all);
         else callback(null, all[0]?.address ?? "", all[0]?.family);
       },
@@ -67,11 +67,11 @@ export function lookupWithIp(
 }
 
 /** Keeps the system's preference between IPv4 and IPv6. Sorting undoes the rotation that a name server may add. */
-function rotated(addresses: readonly LookupAddress[], turn: number): LookupAddress[] {
+function rotated(addresses: readonly LookupAddress[], rotation: number): LookupAddress[] {
   return [...new Set(addresses.map(({ family }) => family))].flatMap((family) => {
     const sorted = addresses
       .filter((each) => each.family === family)
       .sort((one, other) => (one.address < other.address ? -1 : 1));
-    return [...sorted.splice(turn % sorted.length), ...sorted];
+    return [...sorted.splice(rotation % sorted.length), ...sorted];
   });
 }

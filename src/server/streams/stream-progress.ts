@@ -40,16 +40,16 @@ export interface CommandFacts {
 /** The situation of the connection when a command is decided. */
 export interface Situation {
   /** True if all earlier commands are answered. */
-  readonly isInTurn: boolean;
+  readonly isInOrder: boolean;
   readonly hasTransaction: boolean;
 }
 
 export type Decision =
   /**
-   * Ask again once the earlier commands are answered (`turn`), or once the state has changed. For `tie`, the caller must
+   * Ask again once the earlier commands are answered (`order`), or once the state has changed. For `tie`, the caller must
    * ask the agent.
    */
-  | { readonly action: "hold"; readonly until: "turn" | "tie" | "state" }
+  | { readonly action: "hold"; readonly until: "order" | "tie" | "state" }
   /** Reply with an error: the agent's login has failed, or another node may have run the command. */
   | { readonly action: "refuse"; readonly because: "login" | "resent" }
   | { readonly action: "close" }
@@ -87,7 +87,7 @@ type State =
 const OPEN: State = { kind: "open" };
 
 const HOLD = {
-  turn: { action: "hold", until: "turn" },
+  order: { action: "hold", until: "order" },
   tie: { action: "hold", until: "tie" },
   state: { action: "hold", until: "state" },
 } as const;
@@ -267,10 +267,10 @@ export class StreamProgress {
     return this.#run(offset, "named-wait");
   }
 
-  /** A setting waits for its turn, so that the recorded settings always belong to the answered offset. */
-  #decideSetting(command: CommandFacts, { isInTurn }: Situation): Decision {
+  /** A setting waits for the earlier commands, so that the recorded settings always belong to the answered offset. */
+  #decideSetting(command: CommandFacts, { isInOrder }: Situation): Decision {
     const { offset, exec } = command;
-    if (!isInTurn) return HOLD.turn;
+    if (!isInOrder) return HOLD.order;
     const mayHaveStarted = offset <= this.#startedThrough;
     if (exec === "tied" && !mayHaveStarted && this.#needsTie(offset)) return this.#askTie(offset);
     if (this.#needsBarrier(command)) this.#raiseBarrier(offset);
@@ -278,12 +278,12 @@ export class StreamProgress {
   }
 
   /** [S8] Only one node may ever start such a command. */
-  #decideWithoutReceipt({ offset, kind }: CommandFacts, { isInTurn }: Situation): Decision {
+  #decideWithoutReceipt({ offset, kind }: CommandFacts, { isInOrder }: Situation): Decision {
     // The previous node undoes a wait or a session, even if its reply were delivered from here.
     if (offset <= this.#startedThrough) return kind === "tied" ? REFUSE.resent : CLOSE;
     // The earlier commands can still move until they are answered.
     if (!this.#isPinned && this.#needsTie(offset))
-      return isInTurn ? this.#askTie(offset) : HOLD.turn;
+      return isInOrder ? this.#askTie(offset) : HOLD.order;
     if (kind === "tied") return this.#run(offset, "unnamed");
     this.#unnamedThrough = Infinity;
     this.#isPinned ||= kind !== "blocking";
@@ -303,7 +303,7 @@ export class StreamProgress {
     // The command gets no barrier here, but the next node would rely on one.
     const rejection = this.#needsBarrier(command) ? offset : state.rejection;
     this.#refuse(offset, rejection);
-    if (!situation.isInTurn) return HOLD.turn;
+    if (!situation.isInOrder) return HOLD.order;
     const changesOnlySettings = command.kind === "setting" && command.exec === "none";
     return changesOnlySettings ? this.#run(offset, "unnamed") : REFUSE.resent;
   }

@@ -4,7 +4,7 @@
  * The log runs commands in arrival order, so the node keeps only a few milliseconds of estimated work unanswered, and
  * further commands wait in a {@link FairQueue}. Long commands and new kinds have queues of their own, so that they
  * never delay the start of a short command. A queue cannot interrupt a long command, so while other flows are active,
- * the flow pauses after each one, and its nodes take {@link Turns} for the longest. A wrong estimate changes only the
+ * the flow pauses after each one, and its nodes take {@link LongCommandRota} for the longest. A wrong estimate changes only the
  * order.
  */
 import type { Millis } from "../../base/ids.ts";
@@ -14,7 +14,7 @@ import { COMMAND_MS } from "./estimates.ts";
 import { FairQueue } from "./fair-queue.ts";
 import type { Flow, Flows } from "./flows.ts";
 import { NEGLIGIBLE_MS, SCANS } from "./measured-work.ts";
-import type { Turns } from "./turns.ts";
+import type { LongCommandRota } from "./long-command-rota.ts";
 
 /** The unanswered work per queue while several flows are active. A command with more work is long. */
 export const SHARED_WINDOW_MS: Millis = 10;
@@ -40,7 +40,7 @@ export const OVERDUE_MS: Millis = 2_000;
 const PAUSE_FACTOR = 2;
 export const PAUSE_MS_MAX: Millis = 2_000;
 
-/** A command with more work, or a new script or scan, waits until it is this node's turn. */
+/** A command with more work, or a new script or scan, waits until this node is first in the rota. */
 export const VERY_LONG_MS: Millis = 5 * SHARED_WINDOW_MS;
 
 /** The slowest scripts take this many times as long as their steps suggest. */
@@ -76,7 +76,7 @@ interface Running {
   readonly window: Window;
   readonly estimateMs: Millis;
   readonly startedAtMs: Millis;
-  readonly hasTurn: boolean;
+  readonly isFirst: boolean;
 }
 
 class Window {
@@ -101,7 +101,7 @@ export class CommandQueue {
   readonly #busyMs: () => Millis;
   readonly #flows: Pick<Flows, "isShared" | "nodesOf">;
   readonly #estimates: Estimates;
-  readonly #turns: Turns;
+  readonly #rota: LongCommandRota;
   readonly #windows = { short: new Window(), new: new Window(), long: new Window() };
   /** Oldest first. */
   readonly #running = new Set<Running>();
@@ -123,7 +123,7 @@ export class CommandQueue {
     },
     flows: Pick<Flows, "isShared" | "nodesOf">,
     estimates: Estimates,
-    turns: Turns,
+    rota: LongCommandRota,
   ) {
     this.#clock = ports.clock;
     this.#scheduler = ports.scheduler;
@@ -131,7 +131,7 @@ export class CommandQueue {
     this.#busyMs = ports.busyMs ?? (() => 0);
     this.#flows = flows;
     this.#estimates = estimates;
-    this.#turns = turns;
+    this.#rota = rota;
   }
 
   /** Starts a command if it need not wait. Returns `untracked` if its reply is of no interest either. */
@@ -145,7 +145,7 @@ export class CommandQueue {
     const { queue } = window;
     const isFirst = queue.first(command.flow) === undefined;
     if (!isFirst || !this.#hasRoom(window, command.flow, nowMs, queue.isEmpty)) return "wait";
-    return this.#hasTurn(command, window, nowMs)
+    return this.#isFirst(command, window, nowMs)
       ? this.#start(command, window, estimateMs, nowMs)
       : "wait";
   }
@@ -173,16 +173,14 @@ export class CommandQueue {
     return isNext && window.totalMs < extraMs + (isShared ? SHARED_WINDOW_MS : ALONE_WINDOW_MS);
   }
 
-  #needsTurn(command: Command, window: Window): boolean {
+  #needsRota(command: Command, window: Window): boolean {
     if (window === this.#windows.short || !this.#flows.isShared) return false;
     const isUnknown = window === this.#windows.new && mayRunLong(command);
     return isUnknown || this.#estimates.of(command) > VERY_LONG_MS;
   }
 
-  #hasTurn(command: Command, window: Window, nowMs: Millis): boolean {
-    return (
-      !this.#needsTurn(command, window) || this.#turns.ask(command.flow, nowMs, this.#noticeMs)
-    );
+  #isFirst(command: Command, window: Window, nowMs: Millis): boolean {
+    return !this.#needsRota(command, window) || this.#rota.ask(command.flow, nowMs, this.#noticeMs);
   }
 
   get #noticeMs(): Millis {
@@ -190,18 +188,18 @@ export class CommandQueue {
   }
 
   #start(command: Command, window: Window, estimateMs: Millis, nowMs: Millis): StartedCommand {
-    const hasTurn = this.#needsTurn(command, window);
-    if (hasTurn) {
-      this.#turns.hold(command.flow, nowMs, nowMs + OVERDUE_MS);
+    const isFirst = this.#needsRota(command, window);
+    if (isFirst) {
+      this.#rota.hold(command.flow, nowMs, nowMs + OVERDUE_MS);
       this.#serveSoon();
     }
-    const running = { command, window, estimateMs, startedAtMs: nowMs, hasTurn };
+    const running = { command, window, estimateMs, startedAtMs: nowMs, isFirst };
     window.add(command.flow, estimateMs);
     this.#running.add(running);
     return {
       finish: (replyBytes) => {
         // The first measurement can arrive after its reply.
-        if (hasTurn && mayRunLong(command) && !this.#estimates.isMeasured(command))
+        if (isFirst && mayRunLong(command) && !this.#estimates.isMeasured(command))
           this.#scheduler.after(Math.ceil(this.#noticeMs), () => this.#finish(running, replyBytes));
         else this.#finish(running, replyBytes);
       },
@@ -209,22 +207,22 @@ export class CommandQueue {
   }
 
   #finish(running: Running, replyBytes: number): void {
-    if (running.hasTurn) this.#readReports();
+    if (running.isFirst) this.#readReports();
     const workMs = this.#estimates.learn(running, replyBytes, this.#clock.monotonicMs());
     running.command.flow.workMs += workMs;
-    if (running.hasTurn || workMs > SHARED_WINDOW_MS) this.#pause(running, workMs);
+    if (running.isFirst || workMs > SHARED_WINDOW_MS) this.#pause(running, workMs);
     this.#finished.push(running);
     this.#serveSoon();
   }
 
-  #pause({ command: { flow }, window, startedAtMs, hasTurn }: Running, workMs: Millis): void {
+  #pause({ command: { flow }, window, startedAtMs, isFirst }: Running, workMs: Millis): void {
     const nowMs = this.#clock.monotonicMs();
-    if (hasTurn && workMs > VERY_LONG_MS) {
+    if (isFirst && workMs > VERY_LONG_MS) {
       const tookMs = Math.min(nowMs - startedAtMs, SLOWNESS_MAX * workMs);
-      this.#turns.hold(flow, nowMs, nowMs + Math.min(PAUSE_FACTOR * tookMs, PAUSE_MS_MAX));
+      this.#rota.hold(flow, nowMs, nowMs + Math.min(PAUSE_FACTOR * tookMs, PAUSE_MS_MAX));
       return;
     }
-    if (hasTurn) this.#turns.hold(flow, nowMs, nowMs);
+    if (isFirst) this.#rota.hold(flow, nowMs, nowMs);
     if (workMs <= SHARED_WINDOW_MS) return;
     const pauseMs = Math.min(PAUSE_FACTOR * this.#flows.nodesOf(flow) * workMs, PAUSE_MS_MAX);
     this.#windows.long.pausedUntilMs.set(flow, nowMs + pauseMs);
@@ -260,8 +258,8 @@ export class CommandQueue {
     }
     const windows = Object.values(this.#windows);
     while (windows.some((window) => this.#startNext(window, nowMs)));
-    this.#turns.check(nowMs);
-    const isIdle = this.#turns.isEmpty && windows.every(({ queue }) => queue.isEmpty);
+    this.#rota.check(nowMs);
+    const isIdle = this.#rota.isEmpty && windows.every(({ queue }) => queue.isEmpty);
     if (this.#hasTimer || isIdle) return;
     this.#hasTimer = true;
     this.#scheduler.after(CHECK_MS, () => {
@@ -282,7 +280,7 @@ export class CommandQueue {
         waiter.isGone() ||
         this.#windowOf(command, this.#estimates.of(command)) !== window ||
         (this.#hasRoom(window, command.flow, nowMs, true) &&
-          this.#hasTurn(command, window, nowMs) &&
+          this.#isFirst(command, window, nowMs) &&
           waiter.isReady()),
     );
     if (waiting === undefined) return false;

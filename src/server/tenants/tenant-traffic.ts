@@ -22,7 +22,7 @@ import { MeasuredWork } from "./measured-work.ts";
 import { excessOf } from "./rate-excess.ts";
 import type { Peers } from "./tenant-rates.ts";
 import { TenantRates } from "./tenant-rates.ts";
-import { Turns } from "./turns.ts";
+import { LongCommandRota } from "./long-command-rota.ts";
 
 /** How often the reports of the peers are read while commands arrive. */
 const READ_MS: Millis = 20;
@@ -57,7 +57,7 @@ export class TenantTraffic implements TenantMeter {
   readonly flows = new Flows();
   readonly #peers: Peers = { reports: () => this.peers.reports(), tell: () => this.#tellSoon() };
   readonly rates = new TenantRates(this.#peers);
-  readonly #turns = new Turns(this.#peers);
+  readonly #rota = new LongCommandRota(this.#peers);
   readonly #ports: Ports;
   readonly #measured = new MeasuredWork();
   readonly #commands: CommandQueue;
@@ -74,7 +74,7 @@ export class TenantTraffic implements TenantMeter {
       { ...ports, readReports },
       this.flows,
       new Estimates(this.#measured),
-      this.#turns,
+      this.#rota,
     );
     this.#deliveries = new DeliveryQueue(ports, this.flows);
   }
@@ -163,7 +163,7 @@ export class TenantTraffic implements TenantMeter {
   report(): string {
     const nowMs = this.#ports.clock.monotonicMs();
     const words = [this.rates.report(nowMs), this.flows.report(nowMs), this.#measured.report()];
-    return [...words.flat(), ...this.#turns.report()].join(" ");
+    return [...words.flat(), ...this.#rota.report()].join(" ");
   }
 
   #tryStart(command: Command, connection: Connection, nowMs: Millis): boolean {

@@ -172,7 +172,7 @@ class Worker {
     try {
       for (let turn = 0; !this.#crowd.isStopping; turn += 1) {
         this.#owner = `${this.#lock.key}/${this.#place.manner}-${this.#place.index}-${turn}`;
-        await this.#takeTurn();
+        await this.#resumeDispatch();
       }
     } catch (thrown) {
       this.#lock.fault(`${this.#owner}: ${String(thrown)}`);
@@ -181,7 +181,7 @@ class Worker {
     }
   }
 
-  async #takeTurn(): Promise<void> {
+  async #resumeDispatch(): Promise<void> {
     const lock = this.#lock;
     const owner = this.#owner;
     const token = await this.#acquire();

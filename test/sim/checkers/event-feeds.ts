@@ -29,7 +29,7 @@ interface Cursor {
   readonly optional: LogIndex;
   /** The log index of the last entry or gap that was delivered. */
   through: LogIndex;
-  /** The last log index with events that were skipped, or 0. A gap must follow in the same event-loop turn. */
+  /** The last log index with events that were skipped, or 0. A gap must follow in the same event loop iteration. */
   skipped: LogIndex;
   /** The events at `through` that later slices must still deliver. */
   rest?: readonly GroupEvent[];
@@ -105,7 +105,7 @@ export class EventFeeds implements Checker {
     if (this.isSliced) cursor.rest = expected.slice(next);
   }
 
-  /** Fails if events were skipped without a gap. Call this between event-loop turns of the subscriber's node. */
+  /** Fails if events were skipped without a gap. Call this between event loop iterations of the subscriber's node. */
   checkSkips(subscriber: Subscriber): void {
     for (const [group, { skipped }] of this.#cursors.get(subscriber) ?? []) {
       if (skipped === 0) continue;

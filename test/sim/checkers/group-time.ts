@@ -32,7 +32,7 @@ export class GroupTimeIsSlow implements Checker {
     readonly groups: number;
     readonly driftPpm: number;
     readonly committed: (group: GroupId, index: LogIndex) => number | null;
-    /** Returns the start time of the current event-loop turn. No timestamp taken in the turn is earlier. */
+    /** Returns the start time of the current event loop iteration. No timestamp taken in the turn is earlier. */
     readonly turnBeganMs: () => number;
   }) {
     // Allowed by guarantees.md: "Monotonic clocks run at the right rate, within 0.1%"

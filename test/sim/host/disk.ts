@@ -30,7 +30,12 @@ import { ReadFailure } from "../../../src/base/ports.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { FolderStart } from "../../../src/transport/admission.ts";
 import type { VerdictKind } from "../../../src/transport/verdict.ts";
-import { decodePromise, decodeTurn, writePromise, writeTurn } from "../../../src/wire/log-codec.ts";
+import {
+  decodePromise,
+  decodeCommitRecord,
+  writePromise,
+  writeCommitRecord,
+} from "../../../src/wire/log-codec.ts";
 import { decodeStateRow } from "../../../src/wire/state-codec.ts";
 import { LiveDamage } from "./live-damage.ts";
 import { PageCache } from "./page-cache.ts";
@@ -348,7 +353,7 @@ export class SimDisk {
     if (log.length > 0) {
       const sequence = this.#sequence + 1;
       scratch.reset();
-      writeTurn(scratch, sequence, log);
+      writeCommitRecord(scratch, sequence, log);
       undo.push(put(this.#turns, sequence, scratch.take()));
     }
     for (const promise of promises) {
@@ -388,7 +393,7 @@ export class SimDisk {
     const index = new TurnIndex(this.#groups);
     const logs = Array.from({ length: this.#groups }, (): AcceptedRecord[] => []);
     for (const [sequence, bytes] of this.#turns) {
-      const turn = decodeTurn(bytes.slice());
+      const turn = decodeCommitRecord(bytes.slice());
       if (typeof turn === "string") throw new DiskFault(`turn ${sequence}: ${turn}`, false);
       if (turn.sequence !== sequence) throw new DiskFault(`turn ${sequence} is another`, false);
       index.add(sequence, turn.records);

@@ -24,7 +24,7 @@ const TIMER_MS_MIN = 1;
 /** The delay before an event for a busy process is retried. */
 const BUSY_AGAIN_US = 200;
 
-/** The duration of an event-loop turn. */
+/** The duration of an event loop iteration. */
 export interface ProcessTiming {
   /** The delay of deferred tasks, in virtual microseconds. */
   readonly turnUs: number;

@@ -17,12 +17,12 @@ import { SlowScripts } from "./slow-scripts.ts";
 
 type Options = Pick<ReplicaOptions, "transport" | "slice" | "tenantMeter" | "electionTimeoutMs">;
 
-export class TurnBudgets {
+export class CycleBudgets {
   readonly entries: SliceBudget;
   /** For the reads that bypass the log. They have their own budget, so that they cannot starve the log. */
   readonly reads: SliceBudget;
   readonly slowScripts: SlowScripts;
-  /** True if this turn waits for a peer. */
+  /** True if this cycle waits for a peer. */
   isWithheld = false;
   readonly #clock: Clock;
   readonly #transport: Options["transport"];

@@ -9,7 +9,7 @@ import type { ForwardMessage } from "../wire/peer-messages.ts";
 import type { GroupState } from "./group-state.ts";
 import type { ReplicaHooks } from "./options.ts";
 
-export class Admission {
+export class ForwardFilter {
   readonly #group: GroupState;
   readonly #hooks: ReplicaHooks;
   /** The earliest rejected operation of each node. Later operations must not overtake it. */

@@ -12,7 +12,7 @@ export interface Omitted {
   readonly db: number | null;
 }
 
-export class Admission {
+export class EventAllowance {
   #omitted: Omitted | null = null;
   #undoOmitted: Omitted | null = null;
   /** The consecutive events of one operation about the members of one key. */

@@ -16,18 +16,18 @@ const AGE_MS_MAX: Millis = 1_000;
 /** A number is given up if no command has asked for it for this long. */
 const UNWANTED_MS: Millis = 20;
 
-/** The number of a node whose turn has begun. */
+/** The number of a node whose command is running. */
 const RUNNING = 0;
 
-interface Turn {
+interface RotaEntry {
   number: number;
   readonly drawnAtMs: Millis;
   endsAtMs: Millis;
 }
 
-export class Turns {
+export class LongCommandRota {
   readonly #peers: Peers;
-  readonly #own = new Map<Flow, Turn>();
+  readonly #own = new Map<Flow, RotaEntry>();
   #toldAtMs = -Infinity;
 
   constructor(peers: Peers) {
@@ -38,26 +38,26 @@ export class Turns {
     return this.#own.size === 0;
   }
 
-  /** Returns true if it is this node's turn. `noticeMs` is the time in which a peer's number would have arrived. */
+  /** Returns true if this node is first. `noticeMs` is the time in which a peer's number would have arrived. */
   ask(flow: Flow, nowMs: Millis, noticeMs: Millis): boolean {
-    let turn = this.#own.get(flow);
-    if (turn?.number === RUNNING) return false;
+    let entry = this.#own.get(flow);
+    if (entry?.number === RUNNING) return false;
     const reports = this.#peers.reports();
     const name = `turn:${flow.label}=`;
     const others = reports.flatMap(({ text, ageMs }) => {
       const word = text.split(" ").find((one) => one.startsWith(name));
       return word === undefined || ageMs >= AGE_MS_MAX ? [] : Number(word.slice(name.length));
     });
-    if (turn === undefined) {
+    if (entry === undefined) {
       // The fraction breaks ties.
       const number = Math.floor(Math.max(RUNNING, ...others)) + 1 + (nowMs % 1_000) / 1_000;
-      turn = { number, drawnAtMs: nowMs, endsAtMs: 0 };
-      this.#own.set(flow, turn);
+      entry = { number, drawnAtMs: nowMs, endsAtMs: 0 };
+      this.#own.set(flow, entry);
       this.#tell(nowMs);
     }
-    turn.endsAtMs = nowMs + UNWANTED_MS;
-    const isHeard = reports.length === 0 || nowMs - turn.drawnAtMs >= noticeMs;
-    return isHeard && Math.min(...others) >= turn.number;
+    entry.endsAtMs = nowMs + UNWANTED_MS;
+    const isHeard = reports.length === 0 || nowMs - entry.drawnAtMs >= noticeMs;
+    return isHeard && Math.min(...others) >= entry.number;
   }
 
   /** Keeps the other nodes waiting until `endsAtMs`. */
@@ -66,7 +66,7 @@ export class Turns {
     this.#tell(nowMs);
   }
 
-  /** Gives up the turns that have ended. Call this frequently unless {@link isEmpty}. */
+  /** Gives up the entries that have ended. Call this frequently unless {@link isEmpty}. */
   check(nowMs: Millis): void {
     for (const [flow, { endsAtMs }] of this.#own) {
       if (nowMs >= endsAtMs) this.#own.delete(flow);
