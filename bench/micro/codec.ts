@@ -4,11 +4,11 @@
  * `node --import tsx bench/micro/codec.ts`. The lock command has a 20-byte key and a UUID as its owner. An entry has
  * one command, as on an idle leader, or 50, as on a busy one.
  */
-import { ByteWriter } from "../../src/base/bytes.ts";
+import { ByteWriter } from "../../src/base/encoding/bytes.ts";
 import { NO_ORIGINS } from "../../src/machine/entry.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import type { Operation } from "../../src/machine/operation.ts";
-import type { StateRow } from "../../src/machine/state.ts";
+import type { StateRow } from "../../src/machine/checkpoint/state.ts";
 import { decodeEntry, encodeEntry } from "../../src/wire/entry-codec.ts";
 import { decodeCommitRecord, writeCommitRecord } from "../../src/wire/log-codec.ts";
 import { decodeStateRow, encodeStateRow } from "../../src/wire/state-codec.ts";

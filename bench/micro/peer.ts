@@ -4,7 +4,7 @@
  * `node --import tsx bench/micro/peer.ts`. Each body holds eight messages of one kind, one for each of
  * eight groups, as a busy node sends them in one turn.
  */
-import { ByteWriter } from "../../src/base/bytes.ts";
+import { ByteWriter } from "../../src/base/encoding/bytes.ts";
 import { OK } from "../../src/base/reply.ts";
 import { NO_ORIGINS } from "../../src/machine/entry.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";

@@ -1,5 +1,5 @@
 /** Moves packets of held locks between two state machines, without log or network, to measure each replica's pause. */
-import { KeySlots } from "../../src/base/key-slots.ts";
+import { KeySlots } from "../../src/base/slots/key-slots.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { NO_ORIGINS } from "../../src/machine/entry.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";

@@ -1,6 +1,6 @@
 /** Waits for the balancer. */
-import type { RawReply } from "../../src/client/link.ts";
-import { readRoutes } from "../../src/client/replies.ts";
+import type { RawReply } from "../../src/client/connections/link.ts";
+import { readRoutes } from "../../src/client/requests/replies.ts";
 import type { PaxlockCluster } from "../../test/support/paxlock-cluster.ts";
 import { untilWith } from "../../test/support/until.ts";
 import { ask } from "./testbed.ts";

@@ -1,5 +1,5 @@
 /** Routes keys as a Redis Cluster client does. */
-import { HASH_SLOTS, hashSlot } from "../../src/base/hash-slot.ts";
+import { HASH_SLOTS, hashSlot } from "../../src/base/slots/hash-slot.ts";
 import { RespClient } from "../../test/support/resp-client.ts";
 import type { Line, Route } from "./load.ts";
 import type { Testbed } from "./testbed.ts";

@@ -1,6 +1,6 @@
 /** Counts the peer messages and bytes of a simulated cluster that grows to 30 nodes. The counts repeat exactly. */
 import { present } from "../../src/base/assert.ts";
-import { ByteWriter } from "../../src/base/bytes.ts";
+import { ByteWriter } from "../../src/base/encoding/bytes.ts";
 import type { NodeId } from "../../src/base/ids.ts";
 import { IGNORE_REPLY } from "../../src/group/request.ts";
 import { FRAME_HEADER_BYTES } from "../../src/transport/frame.ts";

@@ -1,5 +1,5 @@
 /** Describes mismatches between replicas, with the operator's next step, for the log and `paxlock status`. */
-import { groupBy } from "../base/group-by.ts";
+import { groupBy } from "../base/collections/group-by.ts";
 import type { GroupId, NodeId } from "../base/ids.ts";
 import type { DivergenceStatus, NodeStatus } from "./status.ts";
 

@@ -1,5 +1,5 @@
 /** The logins that the application has made itself. The agent reports them, so that nobody revokes a password in use. */
-import { ByteReader } from "../base/bytes.ts";
+import { ByteReader } from "../base/encoding/bytes.ts";
 import type { Millis } from "../base/ids.ts";
 import { CLIENT_LOGIN_BYTES_MAX, CLIENT_LOGINS_MAX, type Login } from "./frames.ts";
 

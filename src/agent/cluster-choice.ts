@@ -1,5 +1,5 @@
 /** Decides which cluster an agent uses [S11]. Using two clusters would give their locks two holders. */
-import type { ClusterIdentity, ClusterName } from "../base/cluster-identity.ts";
+import type { ClusterIdentity, ClusterName } from "../base/identity/cluster-identity.ts";
 import type { NodeId } from "../base/ids.ts";
 
 /** The latest reply from one listed address. The address is *absent* if it now fails or is silent. */

@@ -1,6 +1,6 @@
 /** [S11] Lets only the links to one cluster carry streams, by the rules of {@link ClusterChoice}. */
-import type { ClusterIdentity, ClusterName } from "../base/cluster-identity.ts";
-import { describeCluster, identitiesOf } from "../base/cluster-identity.ts";
+import type { ClusterIdentity, ClusterName } from "../base/identity/cluster-identity.ts";
+import { describeCluster, identitiesOf } from "../base/identity/cluster-identity.ts";
 import type { Millis } from "../base/ids.ts";
 import type { AddressList } from "./address-list.ts";
 import type { Vote } from "./cluster-choice.ts";

@@ -1,5 +1,5 @@
 /** Notices that an agent's configuration leads to another cluster than its own. That only ever causes reports. */
-import { describeCluster, OTHER_CLUSTER_FILES } from "../base/cluster-identity.ts";
+import { describeCluster, OTHER_CLUSTER_FILES } from "../base/identity/cluster-identity.ts";
 import type { AddressList } from "./address-list.ts";
 import type { ClusterChoice } from "./cluster-choice.ts";
 import type { Conflict } from "./ports.ts";

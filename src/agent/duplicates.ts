@@ -1,5 +1,5 @@
 /** The attempts to reach another node through an address whose link leads to the same node as another link. */
-import { backOff } from "../base/backoff.ts";
+import { backOff } from "../base/scheduling/backoff.ts";
 import type { Millis } from "../base/ids.ts";
 import type { Pipe } from "./ports.ts";
 import { REDIAL_MS } from "./target-state.ts";

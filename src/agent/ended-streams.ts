@@ -2,7 +2,7 @@
  * Keeps the streams that have ended with unanswered commands, until a node has cancelled their waits. A node cannot do
  * that alone: it may have failed, or may believe that it has delivered a lock or an element.
  */
-import type { EndedStream } from "../base/command-name.ts";
+import type { EndedStream } from "../base/identity/command-name.ts";
 import type { Millis } from "../base/ids.ts";
 import { ENDED_STREAMS_MAX } from "../base/limits.ts";
 import { CANCEL_STREAMS_MAX } from "./frames.ts";

@@ -6,10 +6,10 @@
  */
 import { parseEndpoint } from "../base/address.ts";
 import { unreachable } from "../base/assert.ts";
-import { ByteReader, ByteWriter } from "../base/bytes.ts";
-import type { ClusterIdentity } from "../base/cluster-identity.ts";
-import type { EndedStream } from "../base/command-name.ts";
-import { STREAM_ID_BYTES } from "../base/command-name.ts";
+import { ByteReader, ByteWriter } from "../base/encoding/bytes.ts";
+import type { ClusterIdentity } from "../base/identity/cluster-identity.ts";
+import type { EndedStream } from "../base/identity/command-name.ts";
+import { STREAM_ID_BYTES } from "../base/identity/command-name.ts";
 import type { Millis, NodeId, WallMillis } from "../base/ids.ts";
 import type { SelfReport } from "./self-report.ts";
 import { readSelfReport, writeSelfReport } from "./self-report.ts";

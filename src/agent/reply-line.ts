@@ -1,5 +1,5 @@
 /** The only RESP that the agent reads: the one-line reply to a command of its own. */
-import { latin1 } from "../base/bytes.ts";
+import { latin1 } from "../base/encoding/bytes.ts";
 
 /** A longer line is cut here. It is then not a reply that the agent expects. */
 const LINE_BYTES_MAX = 2048;

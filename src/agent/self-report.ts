@@ -1,5 +1,5 @@
 /** What an agent reports about itself. A node accepts it without a login, so every field is bounded, and text is printable. */
-import type { ByteReader, ByteWriter } from "../base/bytes.ts";
+import type { ByteReader, ByteWriter } from "../base/encoding/bytes.ts";
 import type { Millis, NodeId } from "../base/ids.ts";
 import { NODE_ID_MAX } from "../base/limits.ts";
 

@@ -8,7 +8,7 @@
  * A link that fails leads to `failed`. One that the agent closes leads to `idle`, or back to `failed` if it had no status.
  */
 import { assert } from "../base/assert.ts";
-import { backOff } from "../base/backoff.ts";
+import { backOff } from "../base/scheduling/backoff.ts";
 import type { Millis } from "../base/ids.ts";
 import { AGENT_PATIENCE_MS } from "../base/limits.ts";
 

@@ -5,24 +5,24 @@
  * lock version exceeds that of every earlier owner of its slots [M4], so the claim with the highest version is the newest.
  */
 import type { GroupId, Millis } from "../base/ids.ts";
-import { keySlot, KeySlots } from "../base/key-slots.ts";
+import { keySlot, KeySlots } from "../base/slots/key-slots.ts";
 import { GROUPS_MAX } from "../base/limits.ts";
 import type { Hashes } from "../base/ports.ts";
-import { replacedEntries } from "../base/roster.ts";
+import { replacedEntries } from "../base/identity/roster.ts";
 import { decodeCounterMark, markedTimeOf } from "../machine/abandon/counter-mark.ts";
 import { pendingAbandons } from "../machine/abandon/records.ts";
-import { identityOf, rosterOf } from "../machine/cluster-identity.ts";
-import type { ClusterMap } from "../machine/cluster-map.ts";
-import { decodeMap, foundedGroups } from "../machine/cluster-map.ts";
+import { identityOf, rosterOf } from "../machine/cluster/cluster-identity.ts";
+import type { ClusterMap } from "../machine/cluster/cluster-map.ts";
+import { decodeMap, foundedGroups } from "../machine/cluster/cluster-map.ts";
 import { REPLAY_FLOOR } from "../machine/frozen-machine.ts";
 import type { PacketRow } from "../machine/moves/packet.ts";
 import { decodePacket } from "../machine/moves/packet.ts";
 import { isTenantDatabase } from "../machine/namespace.ts";
-import type { ClusterRecord } from "../machine/records.ts";
+import type { ClusterRecord } from "../machine/access/records.ts";
 import { decodeRestoreState } from "../machine/restore/restore-state.ts";
 import { foreignNameError } from "../machine/split/rules.ts";
 import { ownGroups, ownSlots } from "../machine/split/sides.ts";
-import { databaseOf } from "../machine/tenants.ts";
+import { databaseOf } from "../machine/access/tenants.ts";
 import type { ClusterCopy, CopyPart, GroupSnapshot } from "./copy.ts";
 import { CopyError, interpreting } from "./copy.ts";
 import { countContents } from "./count-contents.ts";

@@ -3,15 +3,15 @@
  * surviving nodes. It never contains the latest grants, and its groups were copied at slightly different times.
  */
 import type { GroupId, Millis, LogIndex, WallMillis } from "../base/ids.ts";
-import type { KeySlots } from "../base/key-slots.ts";
-import { isMalformed, malformation } from "../base/malformed.ts";
+import type { KeySlots } from "../base/slots/key-slots.ts";
+import { isMalformed, malformation } from "../base/encoding/malformed.ts";
 import type { Hashes, RowWrite } from "../base/ports.ts";
-import type { ClusterMap } from "../machine/cluster-map.ts";
-import type { DocumentName } from "../machine/documents.ts";
+import type { ClusterMap } from "../machine/cluster/cluster-map.ts";
+import type { DocumentName } from "../machine/checkpoint/documents.ts";
 import type { PacketHead, PacketRow } from "../machine/moves/packet.ts";
-import type { ClusterRecord } from "../machine/records.ts";
+import type { ClusterRecord } from "../machine/access/records.ts";
 import type { CounterFloor } from "../machine/restore/fields.ts";
-import type { Script } from "../machine/script-cache.ts";
+import type { Script } from "../machine/script/script-cache.ts";
 import type { Member } from "../paxos/members.ts";
 
 /** The checkpoint of one group, from which a copy is built. */

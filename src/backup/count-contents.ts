@@ -1,6 +1,6 @@
 /** Counts the keys and locks of a copy, and finds the longest lease of each namespace. */
 import type { Millis } from "../base/ids.ts";
-import { namespaceOf } from "../base/key-slots.ts";
+import { namespaceOf } from "../base/slots/key-slots.ts";
 import { decodeLease } from "../machine/keyspace/field-leases.ts";
 import type { ItemRow } from "../machine/keyspace/item.ts";
 import { isItemRow, NO_TOKEN_EPOCH } from "../machine/keyspace/item.ts";

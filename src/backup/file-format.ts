@@ -16,8 +16,8 @@
  *
  * Version 1 has every group and hash slot of the cluster. Version 2 has the same layout, and may lack some of them.
  */
-import { ByteReader, ByteWriter, latin1 } from "../base/bytes.ts";
-import { crc32c } from "../base/crc32c.ts";
+import { ByteReader, ByteWriter, latin1 } from "../base/encoding/bytes.ts";
+import { crc32c } from "../base/encoding/crc32c.ts";
 import type { GroupId } from "../base/ids.ts";
 import { GROUPS_MAX } from "../base/limits.ts";
 import type { GroupSnapshot } from "./copy.ts";

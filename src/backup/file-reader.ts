@@ -1,6 +1,6 @@
 /** Decodes and verifies a backup file as its bytes arrive. `file-format.ts` defines the format. */
-import { ByteReader } from "../base/bytes.ts";
-import { crc32c } from "../base/crc32c.ts";
+import { ByteReader } from "../base/encoding/bytes.ts";
+import { crc32c } from "../base/encoding/crc32c.ts";
 import type { GroupId } from "../base/ids.ts";
 import type { Hashes } from "../base/ports.ts";
 import type { NewFrozenMachine } from "../machine/frozen-machine.ts";

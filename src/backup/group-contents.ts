@@ -1,16 +1,16 @@
 /** Reads the snapshot of one group without building a state machine. */
-import type { KeySlots } from "../base/key-slots.ts";
+import type { KeySlots } from "../base/slots/key-slots.ts";
 import { TENANTS_DATABASE, USERS_DATABASE } from "../base/limits.ts";
-import type { DocumentName } from "../machine/documents.ts";
+import type { DocumentName } from "../machine/checkpoint/documents.ts";
 import { FEATURE_LEVEL } from "../machine/feature-level.ts";
 import { Hash } from "../machine/keyspace/hash.ts";
 import { isItemRow } from "../machine/keyspace/item.ts";
 import { decodeOwnership, foundingOwnership } from "../machine/moves/ownership.ts";
 import type { PacketRow } from "../machine/moves/packet.ts";
 import { isRecordDatabase, isTenantDatabase } from "../machine/namespace.ts";
-import type { ClusterRecord } from "../machine/records.ts";
-import { COMMON } from "../machine/script-cache.ts";
-import type { MachineMeta, StateRow } from "../machine/state.ts";
+import type { ClusterRecord } from "../machine/access/records.ts";
+import { COMMON } from "../machine/script/script-cache.ts";
+import type { MachineMeta, StateRow } from "../machine/checkpoint/state.ts";
 import { decodeGroupMeta, decodeStateRow, isStringRow } from "../wire/state-codec.ts";
 import type { ClusterCopy, CopiedGroup, GroupSnapshot } from "./copy.ts";
 import { CopyError, damagedGroup } from "./copy.ts";

@@ -5,7 +5,7 @@
  * - Redlock votes and locks, whose majorities refer to the nodes of the lost cluster;
  * - keys, hash fields and holders that expire within the freeze, because no client could ever see them.
  */
-import type { ClientIdentity } from "../base/client-identity.ts";
+import type { ClientIdentity } from "../base/identity/client-identity.ts";
 import type { Millis } from "../base/ids.ts";
 import { REDLOCK_LOCKS_DATABASE } from "../base/limits.ts";
 import { decodeLease } from "../machine/keyspace/field-leases.ts";

@@ -2,7 +2,7 @@
  * Raises a copied state to the replay floor with the frozen machine, as a running replica would. The copy has no leader
  * to log the raising entry, so that entry gets no log index of its own.
  */
-import { ByteWriter } from "../base/bytes.ts";
+import { ByteWriter } from "../base/encoding/bytes.ts";
 import type { GroupId, LogIndex } from "../base/ids.ts";
 import { mergedRows } from "../base/stored-rows.ts";
 import { ApplyError } from "../machine/apply-error.ts";

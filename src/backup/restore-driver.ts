@@ -2,8 +2,8 @@
 import type { GroupId, Millis } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
 import { causeOf, isError } from "../base/reply.ts";
-import type { RunningTask, Task } from "../base/task.ts";
-import { all, run, wait } from "../base/task.ts";
+import type { RunningTask, Task } from "../base/scheduling/task.ts";
+import { all, run, wait } from "../base/scheduling/task.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { RestoreReport } from "../machine/restore/steps.ts";
 import type { Failure, GroupWrite, RestoreRequest, Steps } from "./restore-steps.ts";

@@ -8,14 +8,14 @@
  * All steps are idempotent, so running them again completes an interrupted restore.
  */
 import type { GroupId, Millis } from "../base/ids.ts";
-import { keySlot, KeySlots } from "../base/key-slots.ts";
+import { keySlot, KeySlots } from "../base/slots/key-slots.ts";
 import { DEFAULT_USER } from "../commands/access/acl-user.ts";
 import { GROUP_IN_USE, OTHER_RESTORE, RESTORE_NOT_CANCELLABLE } from "../machine/error-replies.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { CounterFloor, LoadedRecord } from "../machine/restore/fields.ts";
 import { loadedRecord } from "../machine/restore/fields.ts";
 import type { RestoreReport, RestoreStep } from "../machine/restore/steps.ts";
-import type { ClusterRecord } from "../machine/records.ts";
+import type { ClusterRecord } from "../machine/access/records.ts";
 import type { ClusterCopy } from "./copy.ts";
 import { recordsOf } from "./loaded-records.ts";
 

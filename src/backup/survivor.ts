@@ -5,7 +5,7 @@
  * that was never committed holds only requests whose outcome no client learned, and restore never resumes this log.
  */
 import { present } from "../base/assert.ts";
-import { ByteWriter } from "../base/bytes.ts";
+import { ByteWriter } from "../base/encoding/bytes.ts";
 import type { GroupId, LogIndex, WallMillis } from "../base/ids.ts";
 import { WINDOW_ENTRIES } from "../base/limits.ts";
 import type { AcceptedRecord, Recovery } from "../base/ports.ts";

@@ -3,7 +3,7 @@
  *
  * A broken invariant is a bug. It throws {@link BugError}, which stops the process, because the replicated
  * state can no longer be trusted. Expected failures, such as bad input or a full disk, are returned as
- * values. `server/request-failure.ts` describes the only places where unexpected exceptions do not stop the
+ * values. `server/connections/request-failure.ts` describes the only places where unexpected exceptions do not stop the
  * process.
  */
 

@@ -7,8 +7,8 @@
  * the order of completions.
  */
 import type { Ballot, GroupId, Millis, NodeId, LogIndex, WallMillis } from "./ids.ts";
-import type { Lineage } from "./lineage.ts";
-import type { Roster } from "./roster.ts";
+import type { Lineage } from "./identity/lineage.ts";
+import type { Roster } from "./identity/roster.ts";
 
 /**
  * The clocks of a machine that may be suspended. Use `monotonicMs` for periods that must not end early, such

@@ -40,7 +40,7 @@ export interface ErrorReply {
 
 /**
  * Why an operation failed. A cause that is sent between nodes must also be listed in
- * `machine/result-encoding.ts`.
+ * `machine/replies/result-encoding.ts`.
  */
 export type ErrorCause =
   /** The operation had no effect, and a retry may succeed. */

@@ -1,7 +1,7 @@
 /** Formats one group's Paxos promise, checkpoint and log records for `paxlock log dump`. */
 import { unreachable } from "../base/assert.ts";
-import type { ClientIdentity } from "../base/client-identity.ts";
-import { describeClient } from "../base/client-identity.ts";
+import type { ClientIdentity } from "../base/identity/client-identity.ts";
+import { describeClient } from "../base/identity/client-identity.ts";
 import type { GroupId, LogIndex } from "../base/ids.ts";
 import type { AcceptedRecord, Recovery } from "../base/ports.ts";
 import type { OperationOrigin, Proposal } from "../machine/entry.ts";

@@ -1,6 +1,6 @@
 /** The client's clock and timers. The clock is monotonic and includes time during which the machine was suspended. */
 import { uptime } from "node:os";
-import { SuspendAwareClock } from "../base/suspend-aware-clock.ts";
+import { SuspendAwareClock } from "../base/scheduling/suspend-aware-clock.ts";
 import { whenAborted } from "./signals.ts";
 
 export interface Clock {

@@ -7,12 +7,12 @@ import { pause } from "./clock.ts";
 import type { Tools } from "./tools.ts";
 import { signalByClock, whenAborted } from "./signals.ts";
 import { LockLostError } from "./errors.ts";
-import type { Holding } from "./holding.ts";
+import type { Holding } from "./holding/holding.ts";
 import type { LossSignal, RevokeSignal } from "./lock.ts";
 import { checkLease, whole, type AcquireOptions } from "./options.ts";
-import type { LockInfo } from "./replies.ts";
-import { runWhileHeld } from "./run-while-held.ts";
-import { isTemporary } from "./failures.ts";
+import type { LockInfo } from "./requests/replies.ts";
+import { runWhileHeld } from "./holding/run-while-held.ts";
+import { isTemporary } from "./requests/failures.ts";
 import { watch } from "./watch.ts";
 
 /** The options of `client.elect()`. */

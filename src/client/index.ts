@@ -29,7 +29,7 @@ export {
 } from "./errors.ts";
 export type { LossReason, PaxlockErrorCode } from "./errors.ts";
 export type { InterveneOptions } from "./intervene.ts";
-export type { UpgradeOptions } from "./mode-changes.ts";
+export type { UpgradeOptions } from "./holding/mode-changes.ts";
 export type { Lock, LockSet, LossSignal, RevokeSignal, TypedSignal } from "./lock.ts";
 export type { AcquireOptions, ClientOptions, LockMode } from "./options.ts";
 export type {
@@ -39,7 +39,7 @@ export type {
   LockIntervention,
   LockOptions,
   LockWaiter,
-} from "./replies.ts";
+} from "./requests/replies.ts";
 export type { PermitOptions, Semaphore } from "./semaphore.ts";
 export type { LockState, WatchOptions } from "./watch.ts";
 

@@ -1,6 +1,6 @@
 /** Sends LOCK.BREAK and LOCK.REVOKE in such a way that a retry cannot hit the lock's next holder. */
 import { quoted, UnavailableError } from "./errors.ts";
-import { readNumber } from "./replies.ts";
+import { readNumber } from "./requests/replies.ts";
 import type { Tools } from "./tools.ts";
 
 /** The options of `Client.break` and `Client.revoke`. */

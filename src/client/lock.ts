@@ -1,7 +1,7 @@
 /** The public interfaces of held locks. */
 import type { LockLostError, RevokedError } from "./errors.ts";
-import type { Holding } from "./holding.ts";
-import type { UpgradeOptions } from "./mode-changes.ts";
+import type { Holding } from "./holding/holding.ts";
+import type { UpgradeOptions } from "./holding/mode-changes.ts";
 import type { LockMode } from "./options.ts";
 
 /** An `AbortSignal` with a typed reason. */

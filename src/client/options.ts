@@ -4,7 +4,7 @@ import type { ConnectionOptions } from "node:tls";
 import type { Endpoint } from "../base/address.ts";
 import { withoutLogin } from "../base/hide-login.ts";
 import { manyMayListen } from "./signals.ts";
-import { parseNodeAddress, type Credentials } from "./node-address.ts";
+import { parseNodeAddress, type Credentials } from "./connections/node-address.ts";
 
 /** The options of `createClient`. */
 export interface ClientOptions {

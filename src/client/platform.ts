@@ -2,9 +2,9 @@
 import { randomBytes } from "node:crypto";
 import type { Endpoint } from "../base/address.ts";
 import { BOOTTIME, type Clock } from "./clock.ts";
-import type { Link, LinkEvents } from "./link.ts";
+import type { Link, LinkEvents } from "./connections/link.ts";
 import type { ClientSettings } from "./options.ts";
-import { redisLink } from "./redis-link.ts";
+import { redisLink } from "./connections/redis-link.ts";
 
 export interface Platform {
   readonly clock: Clock;

@@ -1,6 +1,6 @@
 /** Watches a lock and yields its state whenever it changes. A slow consumer may skip intermediate states. */
-import { sendBlocking } from "./blocking-request.ts";
-import { readWatch, type LockInfo } from "./replies.ts";
+import { sendBlocking } from "./requests/blocking-request.ts";
+import { readWatch, type LockInfo } from "./requests/replies.ts";
 import { LinkedAbort, manyMayListen } from "./signals.ts";
 import type { Tools } from "./tools.ts";
 

@@ -1,15 +1,15 @@
 /** The interface through which commands such as INFO, CONFIG and CLIENT use the running node. `server/` implements it. */
-import type { ClusterIdentity } from "../base/cluster-identity.ts";
-import type { ClientDescription } from "../base/client-identity.ts";
-import type { SlotRange } from "../base/hash-slot.ts";
+import type { ClusterIdentity } from "../base/identity/cluster-identity.ts";
+import type { ClientDescription } from "../base/identity/client-identity.ts";
+import type { SlotRange } from "../base/slots/hash-slot.ts";
 import type { HistoryStatus } from "../base/history-sink.ts";
 import type { HistoryQueryPort } from "../base/history-query.ts";
 import type { GroupId, NodeId } from "../base/ids.ts";
-import type { KeySlots } from "../base/key-slots.ts";
+import type { KeySlots } from "../base/slots/key-slots.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import type { KeyCounts } from "../machine/keyspace/slot-counts.ts";
-import type { TenantRecord } from "../machine/tenants.ts";
-import type { UserRecord } from "../machine/users.ts";
+import type { TenantRecord } from "../machine/access/tenants.ts";
+import type { UserRecord } from "../machine/access/users.ts";
 import type { NodeStatus, RestoreStatus } from "../admin/status.ts";
 import type { LockStatisticsPort } from "../statistics/report.ts";
 import type { ClientNode } from "./plan.ts";

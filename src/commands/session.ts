@@ -1,5 +1,5 @@
 /** The state of a client connection that commands can read and change. The `server` layer owns the connection. */
-import type { NameMap } from "../base/name-map.ts";
+import type { NameMap } from "../base/collections/name-map.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import type { WatchedKey } from "../machine/operation.ts";
 import type { CommandMetadata } from "./metadata.ts";

@@ -1,5 +1,5 @@
 /** The lines of a configuration file that are not options of a node, and so have no environment variable. */
-import { IDENTITY_DIGITS, isIdentity } from "../base/cluster-identity.ts";
+import { IDENTITY_DIGITS, isIdentity } from "../base/identity/cluster-identity.ts";
 import type { FileLine } from "./config-file.ts";
 import { fromBytes } from "./values.ts";
 

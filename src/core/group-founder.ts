@@ -5,8 +5,8 @@
  * that lists its members is in a checkpoint on this node's disk.
  */
 import type { GroupId, LogIndex } from "../base/ids.ts";
-import type { ClusterMap } from "../machine/cluster-map.ts";
-import { foundedGroups, foundersOf } from "../machine/cluster-map.ts";
+import type { ClusterMap } from "../machine/cluster/cluster-map.ts";
+import { foundedGroups, foundersOf } from "../machine/cluster/cluster-map.ts";
 import { partOfNode } from "../machine/split/sides.ts";
 import type { Member } from "../paxos/members.ts";
 import type { Replica } from "../replica/replica.ts";

@@ -18,7 +18,7 @@
  */
 import type { GroupId, NodeId } from "../base/ids.ts";
 import type { DropMark } from "../base/ports.ts";
-import { hostsOf } from "../machine/placement.ts";
+import { hostsOf } from "../machine/cluster/placement.ts";
 import type { Member } from "../paxos/members.ts";
 import type { PaxosMessage } from "../paxos/messages.ts";
 import type { GroupReplica } from "../replica/group-replica.ts";

@@ -7,11 +7,11 @@
  * The two logs are far apart, and a node never gives a message of one log to its acceptor of the other.
  */
 import type { GroupId, NodeId, LogIndex } from "../base/ids.ts";
-import type { Lineage } from "../base/lineage.ts";
+import type { Lineage } from "../base/identity/lineage.ts";
 import type { StoredRow } from "../base/ports.ts";
 import { mergedRows } from "../base/stored-rows.ts";
 import { clusterIdOf } from "../cluster/status/status.ts";
-import type { ClusterMap, ForeignPart } from "../machine/cluster-map.ts";
+import type { ClusterMap, ForeignPart } from "../machine/cluster/cluster-map.ts";
 import type { Entry } from "../machine/entry.ts";
 import { REPLAY_FLOOR } from "../machine/frozen-machine.ts";
 import type { Machine } from "../machine/machine.ts";

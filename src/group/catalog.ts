@@ -1,7 +1,7 @@
 /** The cluster-wide records in group 0. Every node has a replica of that group, so they can be read synchronously. */
-import type { Roster } from "../base/roster.ts";
-import type { TenantRecord } from "../machine/tenants.ts";
-import type { UserRecord } from "../machine/users.ts";
+import type { Roster } from "../base/identity/roster.ts";
+import type { TenantRecord } from "../machine/access/tenants.ts";
+import type { UserRecord } from "../machine/access/users.ts";
 
 export interface Catalog {
   /** Records are immutable: a change replaces the record, so callers can compare by identity. */

@@ -8,7 +8,7 @@
  * Requests, replies, queries and the summary are plain data that a peer message could carry, so they work
  * whether or not this node has a replica of the group. Code that needs a local replica uses {@link Group.hosted}.
  */
-import { gather } from "../base/gather.ts";
+import { gather } from "../base/scheduling/gather.ts";
 import type { GroupId } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
 import type { Operation } from "../machine/operation.ts";

@@ -1,6 +1,6 @@
 /** The load of a group as its leader has sampled it. The balancer reads it with the `load` query. */
 import type { Millis } from "../base/ids.ts";
-import type { KeySlot } from "../base/key-slots.ts";
+import type { KeySlot } from "../base/slots/key-slots.ts";
 
 /** A leader takes this many samples of its requests per balancing interval, and as many of its keys. */
 export const LOAD_SAMPLES = 1_000;

@@ -4,9 +4,9 @@
  * To add a query, declare it here, implement it in `replica/applied-state.ts`, and give its encoding in
  * `wire/query-codec.ts`.
  */
-import type { SlotRange } from "../base/hash-slot.ts";
+import type { SlotRange } from "../base/slots/hash-slot.ts";
 import type { NodeId } from "../base/ids.ts";
-import type { KeySlot } from "../base/key-slots.ts";
+import type { KeySlot } from "../base/slots/key-slots.ts";
 import type { Reply } from "../base/reply.ts";
 import type { SessionView } from "../machine/locks/lock-views.ts";
 import type { LoadReport } from "./load-report.ts";

@@ -4,8 +4,8 @@
  * Code that wants to see a reply first wraps the sink with {@link wrapSink}. The wrapper has its own callback and shares
  * the context, so a new field of the context reaches the group without a change to any wrapper.
  */
-import type { ClientIdentity } from "../base/client-identity.ts";
-import type { CommandName } from "../base/command-name.ts";
+import type { ClientIdentity } from "../base/identity/client-identity.ts";
+import type { CommandName } from "../base/identity/command-name.ts";
 import type { Reply } from "../base/reply.ts";
 import type { KeyWitness } from "./key-witness.ts";
 import type { RequestTrace } from "./request-trace.ts";

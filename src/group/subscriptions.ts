@@ -5,7 +5,7 @@
  * receives each event once, even if it has several matching subscriptions.
  */
 import type { GroupId, LogIndex } from "../base/ids.ts";
-import { NameMap } from "../base/name-map.ts";
+import { NameMap } from "../base/collections/name-map.ts";
 import type { EventDemand, EventKind, EventOf, GroupEvent } from "../machine/events.ts";
 import { addDemand, demandFor } from "../machine/events.ts";
 import { ticketId } from "../machine/locks/tickets/ticket-id.ts";

@@ -3,7 +3,7 @@
  * group's log decides. The values change in place, so copy any that you want to compare later.
  */
 import type { Ballot, Millis, NodeId, LogIndex } from "../base/ids.ts";
-import type { KeySlots } from "../base/key-slots.ts";
+import type { KeySlots } from "../base/slots/key-slots.ts";
 import type { OwnershipFacts } from "../machine/moves/ownership.ts";
 import type { Member } from "../paxos/members.ts";
 

@@ -1,5 +1,5 @@
 /** Puts stored events into the order in which they happened. Wall time cannot decide that, because clocks differ. */
-import { groupBy } from "../base/group-by.ts";
+import { groupBy } from "../base/collections/group-by.ts";
 import type { StoredEvent } from "../base/history-query.ts";
 
 function byTime(one: StoredEvent, other: StoredEvent): number {

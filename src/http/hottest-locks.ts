@@ -1,7 +1,7 @@
 /** Finds the most frequently acquired locks. Grants are counted only while a request for this list is running. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { REDLOCK_LOCKS_DATABASE } from "../base/limits.ts";
-import { NameMap } from "../base/name-map.ts";
+import { NameMap } from "../base/collections/name-map.ts";
 import { listingDatabase } from "../machine/namespace.ts";
 import type { Json } from "./json.ts";
 import { placeOf, type Scope } from "./lock-scope.ts";

@@ -5,7 +5,7 @@ import {
   LOCK_LIST_LOOKED_MAX,
   LOCK_OWNER_BYTES_MAX,
 } from "../base/limits.ts";
-import { NameMap } from "../base/name-map.ts";
+import { NameMap } from "../base/collections/name-map.ts";
 import type { Reply } from "../base/reply.ts";
 import { isTenantDatabase } from "../machine/namespace.ts";
 import type { ClientReply } from "../resp/reply-parser.ts";

@@ -3,7 +3,7 @@ import type { FastifyRequest } from "fastify";
 import { DATABASES } from "../base/limits.ts";
 import type { ServerPort } from "../commands/server-port.ts";
 import { isTenantDatabase, shownDatabase } from "../machine/namespace.ts";
-import { databaseOf } from "../machine/tenants.ts";
+import { databaseOf } from "../machine/access/tenants.ts";
 import { seesAllTenants, selectableDatabases } from "./login.ts";
 import { problemOf, ProblemError } from "./problem.ts";
 

@@ -1,6 +1,6 @@
 /** Measures lock wait times and hold times from lock events. Locks acquired before measuring started are skipped. */
 import type { Millis } from "../base/ids.ts";
-import { NameMap } from "../base/name-map.ts";
+import { NameMap } from "../base/collections/name-map.ts";
 import type { LockEvent } from "../machine/events.ts";
 import { HOLD_END_KINDS } from "../machine/events.ts";
 

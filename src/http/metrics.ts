@@ -7,7 +7,7 @@
  */
 import type { HistoryStatus, SinkStatus } from "../base/history-sink.ts";
 import { collectDefaultMetrics, Counter, Gauge, Registry } from "prom-client";
-import { crc32c } from "../base/crc32c.ts";
+import { crc32c } from "../base/encoding/crc32c.ts";
 import type { GroupId } from "../base/ids.ts";
 import type { CertificateStatus } from "../base/tls-settings.ts";
 import type { MemberNode } from "../admin/status.ts";

@@ -4,7 +4,7 @@ import type { NodeId } from "../base/ids.ts";
 import type { NodeActivity } from "../cluster/status/activity.ts";
 import type { ServerPort } from "../commands/server-port.ts";
 import { totalKeys } from "../commands/statistics.ts";
-import { databaseOf, type TenantRecord } from "../machine/tenants.ts";
+import { databaseOf, type TenantRecord } from "../machine/access/tenants.ts";
 import {
   TREND_KEPT_MS,
   type ClusterPoint,

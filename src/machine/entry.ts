@@ -1,6 +1,6 @@
 /** A log entry: a batch of operations, with the leader's timestamps and the origin of each forwarded operation. */
-import type { ClientIdentity } from "../base/client-identity.ts";
-import type { CommandName } from "../base/command-name.ts";
+import type { ClientIdentity } from "../base/identity/client-identity.ts";
+import type { CommandName } from "../base/identity/command-name.ts";
 import type { Millis, NodeId, WallMillis } from "../base/ids.ts";
 import type { Operation } from "./operation.ts";
 
@@ -35,7 +35,7 @@ export interface Proposal extends ProposalName {
 
 /**
  * Identifies a forwarded operation. The origin node resends an operation whose outcome it does not know, and the
- * state machine uses the sequence number to detect duplicates; see `reply-window.ts`.
+ * state machine uses the sequence number to detect duplicates; see `replies/reply-window.ts`.
  */
 export interface OperationOrigin {
   /** The position of the operation in the entry. */

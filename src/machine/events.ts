@@ -9,7 +9,7 @@
  * Three kinds are hints: `keys-read`, `lock-changed` and `cycle-possible`. A hint has no position of
  * its own and repeats that of the preceding event, so adding or dropping a hint renumbers nothing.
  */
-import type { ClientIdentity } from "../base/client-identity.ts";
+import type { ClientIdentity } from "../base/identity/client-identity.ts";
 import type { GroupId, Millis, NodeId, LogIndex, WallMillis } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
 import type { LockMode } from "./locks/lock-operation.ts";

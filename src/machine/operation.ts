@@ -4,7 +4,7 @@
  *
  * The types are derived from the definitions in `operations/`, which also document the fields.
  */
-import type { KeySlot } from "../base/key-slots.ts";
+import type { KeySlot } from "../base/slots/key-slots.ts";
 
 /**
  * `operations/table.ts` adds the union of all operations to this interface. The table imports the apply

@@ -14,8 +14,8 @@ import type { Keyspace } from "./keyspace/keyspace.ts";
 import { SCANNED_STEPS } from "./keyspace/work-counter.ts";
 import type { Operation, TransactionOperation, WatchedKey } from "./operation.ts";
 import { isWrite, operationKeys } from "./operations/table.ts";
-import { replyBytes } from "./reply-content.ts";
-import { stepLimitError } from "./step-limit.ts";
+import { replyBytes } from "./replies/reply-content.ts";
+import { stepLimitError } from "./script/step-limit.ts";
 
 /**
  * Returns the replies of all operations, or nil without running any if a watched key has changed.

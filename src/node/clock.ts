@@ -2,7 +2,7 @@
 import { uptime } from "node:os";
 import { performance } from "node:perf_hooks";
 import type { Clock, Scheduler } from "../base/ports.ts";
-import { SuspendAwareClock } from "../base/suspend-aware-clock.ts";
+import { SuspendAwareClock } from "../base/scheduling/suspend-aware-clock.ts";
 
 export const systemClock: Clock = new SuspendAwareClock({
   monotonicMs: () => performance.now(),

@@ -5,9 +5,9 @@
 import { randomBytes } from "node:crypto";
 import type { Writable } from "node:stream";
 import { NO_DATA } from "../admin/errors.ts";
-import { useTextCopier } from "../base/bytes.ts";
+import { useTextCopier } from "../base/encoding/bytes.ts";
 import { copyLatin1 } from "../resp/latin-buffer.ts";
-import { seedKeyMaps } from "../base/key-map.ts";
+import { seedKeyMaps } from "../base/collections/key-map.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { Settings } from "../config/settings.ts";
 import { VERSION } from "../config/version.ts";

@@ -1,13 +1,13 @@
 /** Restores each group from its last checkpoint and its log at startup. */
 import { assert } from "../base/assert.ts";
-import { latin1 } from "../base/bytes.ts";
+import { latin1 } from "../base/encoding/bytes.ts";
 import type { GroupId, NodeId, LogIndex } from "../base/ids.ts";
 import { DISTANT_MS, WINDOW_ENTRIES } from "../base/limits.ts";
 import type { AcceptedRecord, Recovery } from "../base/ports.ts";
 import type { Prng } from "../base/prng.ts";
 import { GROUPS_MAX } from "../base/limits.ts";
-import { isMalformed, malformation } from "../base/malformed.ts";
-import { decodeMap, foundedGroups, foundersOf } from "../machine/cluster-map.ts";
+import { isMalformed, malformation } from "../base/encoding/malformed.ts";
+import { decodeMap, foundedGroups, foundersOf } from "../machine/cluster/cluster-map.ts";
 import { FEATURE_LEVEL, levelRefusal } from "../machine/feature-level.ts";
 import type { MachineOptions } from "../machine/machine.ts";
 import { Machine } from "../machine/machine.ts";

@@ -22,7 +22,7 @@ import { setGlobalErrorHandler, W3CTraceContextPropagator } from "@opentelemetry
 import { OTLPTraceExporter } from "@opentelemetry/exporter-trace-otlp-http";
 import { resourceFromAttributes } from "@opentelemetry/resources";
 import { BatchSpanProcessor, TracerProvider } from "@opentelemetry/sdk-trace";
-import { WarningThrottle } from "../base/warning-throttle.ts";
+import { WarningThrottle } from "../base/scheduling/warning-throttle.ts";
 import type { SlowEntry } from "../commands/statistics.ts";
 import type { HttpRequestInfo, HttpTrace, HttpTraces } from "../http/request-traces.ts";
 import type { RequestStep } from "../group/request-trace.ts";

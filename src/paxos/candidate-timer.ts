@@ -1,5 +1,5 @@
 /** Decides when a candidate retransmits its requests or gives up. */
-import { backOff } from "../base/backoff.ts";
+import { backOff } from "../base/scheduling/backoff.ts";
 import type { NodeId } from "../base/ids.ts";
 import type { ElectionTimer } from "./election-timer.ts";
 import type { GroupSettings } from "./options.ts";

@@ -2,7 +2,7 @@
  * Fetches missing log entries from a peer, one page at a time. Requests a snapshot if the peer has truncated
  * those entries.
  */
-import { backOff } from "../base/backoff.ts";
+import { backOff } from "../base/scheduling/backoff.ts";
 import type { NodeId, LogIndex } from "../base/ids.ts";
 import type { Acceptor } from "./acceptor.ts";
 import type { Log } from "./log.ts";

@@ -10,7 +10,7 @@
  * the leader sends a proposal to all followers (a *race*) to find out which are currently fastest.
  */
 import { assert } from "../base/assert.ts";
-import { backOff } from "../base/backoff.ts";
+import { backOff } from "../base/scheduling/backoff.ts";
 import type { Ballot, Millis, NodeId, LogIndex } from "../base/ids.ts";
 import type { Acceptor } from "./acceptor.ts";
 import type { Candidacy } from "./candidacy.ts";

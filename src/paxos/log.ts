@@ -8,8 +8,8 @@
  * Later entries are missing, accepted (▫) or chosen out of order (▪).
  */
 import { assert, present } from "../base/assert.ts";
-import { sameBytes } from "../base/bytes.ts";
-import { ByteQueue } from "../base/byte-queue.ts";
+import { sameBytes } from "../base/encoding/bytes.ts";
+import { ByteQueue } from "../base/collections/byte-queue.ts";
 import type { Ballot, LogIndex } from "../base/ids.ts";
 import { EntryTable } from "./entry-table.ts";
 import { decodeMembers, isMembersValue } from "./members.ts";

@@ -8,7 +8,7 @@
  * | varint | number of members |
  * | u8 u8 text | for each member, by ascending ID: the ID, 1 for a voter or 0 for a learner, and the address |
  */
-import { ByteReader, ByteWriter } from "../base/bytes.ts";
+import { ByteReader, ByteWriter } from "../base/encoding/bytes.ts";
 import type { NodeId } from "../base/ids.ts";
 import type { Member } from "./membership.ts";
 import { MEMBERS_MAX } from "../base/limits.ts";

@@ -1,5 +1,5 @@
 /** Answers the `learn` requests of lagging peers, with pages that are sized for each peer's link. */
-import { BulkWindow } from "../base/bulk-window.ts";
+import { BulkWindow } from "../base/scheduling/bulk-window.ts";
 import type { Ballot, LogIndex, NodeId } from "../base/ids.ts";
 import type { Leadership } from "./leadership.ts";
 import { SMALL_VALUE_BYTES } from "./leadership.ts";

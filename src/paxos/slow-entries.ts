@@ -2,7 +2,7 @@
  * Lengthens the election timeout while large entries outlast it. No heartbeat can overtake an entry on its link, so every
  * leader that proposes such an entry would otherwise be deposed before the entry arrives.
  */
-import { backOff } from "../base/backoff.ts";
+import { backOff } from "../base/scheduling/backoff.ts";
 import type { Ballot } from "../base/ids.ts";
 
 /** Smaller entries arrive within the default election timeout even at 1 Mbit/s. */

@@ -1,17 +1,17 @@
 /** Read-only views of a replica for code outside `replica/`. They copy nothing: each getter reads the current state. */
 import type { Ballot, Millis, NodeId, LogIndex } from "../base/ids.ts";
-import type { KeySlots } from "../base/key-slots.ts";
-import { EMPTY_ROSTER } from "../base/roster.ts";
+import type { KeySlots } from "../base/slots/key-slots.ts";
+import { EMPTY_ROSTER } from "../base/identity/roster.ts";
 import type { Catalog } from "../group/catalog.ts";
 import type { GroupCounts, GroupSummary } from "../group/summary.ts";
 import type { GroupQueries } from "../group/queries.ts";
 import type { LevelPin } from "../group/level-pin.ts";
 import { countFronts, findSuspects } from "../group/wait-suspects.ts";
 import type { Machine } from "../machine/machine.ts";
-import { decodeDirectories } from "../machine/member-directories.ts";
+import { decodeDirectories } from "../machine/cluster/member-directories.ts";
 import type { OwnershipFacts } from "../machine/moves/ownership.ts";
 import { decodeRestoreState } from "../machine/restore/restore-state.ts";
-import { lastAssignedId } from "../machine/node-ids.ts";
+import { lastAssignedId } from "../machine/cluster/node-ids.ts";
 import type { Member } from "../paxos/members.ts";
 import type { GroupState } from "./group-state.ts";
 import { sampleStored } from "./load-meter.ts";

@@ -6,8 +6,8 @@
  * could change its result.
  */
 import { present } from "../base/assert.ts";
-import type { ClientIdentity } from "../base/client-identity.ts";
-import type { CommandName } from "../base/command-name.ts";
+import type { ClientIdentity } from "../base/identity/client-identity.ts";
+import type { CommandName } from "../base/identity/command-name.ts";
 import type { LogIndex, Millis, WallMillis } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
 import { READ_STALLED } from "../group/error-replies.ts";

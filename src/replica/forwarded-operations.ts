@@ -6,12 +6,12 @@
  * has stored for it.
  */
 import { present } from "../base/assert.ts";
-import type { ClientIdentity } from "../base/client-identity.ts";
-import type { CommandName } from "../base/command-name.ts";
+import type { ClientIdentity } from "../base/identity/client-identity.ts";
+import type { CommandName } from "../base/identity/command-name.ts";
 import type { GroupId, NodeId } from "../base/ids.ts";
 import { PEER_REPLY_BYTES_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
-import { SequenceMap } from "../base/sequence-map.ts";
+import { SequenceMap } from "../base/collections/sequence-map.ts";
 import type { PeerContext } from "../group/context.ts";
 import * as errors from "../group/error-replies.ts";
 import { isNoOp, NO_OP } from "../group/no-op.ts";

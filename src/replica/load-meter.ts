@@ -4,10 +4,10 @@
  * The first report starts the sampling, and it stops when nobody asks any more. A request that is not sampled costs one
  * subtraction, and the number of samples per second does not depend on the load.
  */
-import { HASH_SLOTS } from "../base/hash-slot.ts";
+import { HASH_SLOTS } from "../base/slots/hash-slot.ts";
 import type { Ballot, Millis } from "../base/ids.ts";
-import type { KeySlot } from "../base/key-slots.ts";
-import { keySlot } from "../base/key-slots.ts";
+import type { KeySlot } from "../base/slots/key-slots.ts";
+import { keySlot } from "../base/slots/key-slots.ts";
 import { STATE_DATABASES } from "../base/limits.ts";
 import { Prng } from "../base/prng.ts";
 import type { PeerContext } from "../group/context.ts";

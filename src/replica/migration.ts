@@ -15,7 +15,7 @@ import type { FrozenChanges, FrozenMachine } from "../machine/frozen-machine.ts"
 import { REPLAY_FLOOR } from "../machine/frozen-machine.ts";
 import type { Machine } from "../machine/machine.ts";
 import { isRecordDatabase } from "../machine/namespace.ts";
-import type { MachineMeta, StateRow } from "../machine/state.ts";
+import type { MachineMeta, StateRow } from "../machine/checkpoint/state.ts";
 import type { Member } from "../paxos/members.ts";
 import { featureLevelOf } from "../wire/entry-codec.ts";
 import { decodeGroupMeta, decodeStateRow, isStringRow } from "../wire/state-codec.ts";

@@ -13,7 +13,7 @@ import type { Budget } from "../machine/machine.ts";
 import { tenantOf } from "../machine/namespace.ts";
 import type { Operation } from "../machine/operation.ts";
 import { databaseOf } from "../machine/operations/table.ts";
-import { payerOf } from "../machine/tenant-work.ts";
+import { payerOf } from "../machine/access/tenant-work.ts";
 import { replyBytes } from "../resp/reply-size.ts";
 import type { SlowScripts } from "./slow-scripts.ts";
 

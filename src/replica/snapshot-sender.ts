@@ -2,8 +2,8 @@
  * Sends a snapshot of a group to a node that is too far behind to catch up from the log. The chunks come from a stable
  * view of the latest durable checkpoint, and a {@link BulkWindow} limits the unacknowledged bytes.
  */
-import { backOff } from "../base/backoff.ts";
-import { BulkWindow } from "../base/bulk-window.ts";
+import { backOff } from "../base/scheduling/backoff.ts";
+import { BulkWindow } from "../base/scheduling/bulk-window.ts";
 import type { GroupId, NodeId, LogIndex } from "../base/ids.ts";
 import {
   SNAPSHOT_CHUNK_BYTES,

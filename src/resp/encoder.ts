@@ -23,7 +23,7 @@
  * write is cheap.
  */
 import { assert, present, unreachable } from "../base/assert.ts";
-import { cText } from "../base/bytes.ts";
+import { cText } from "../base/encoding/bytes.ts";
 import type { Reply } from "../base/reply.ts";
 import { OK } from "../base/reply.ts";
 import { formatDouble } from "./double.ts";

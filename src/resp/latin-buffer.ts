@@ -14,12 +14,12 @@ export interface LatinBuffer extends Buffer {
 
 const { latin1Slice } = Buffer.prototype as LatinBuffer;
 
-/** Like `latin1` in `base/bytes.ts`, but faster. */
+/** Like `latin1` in `base/encoding/bytes.ts`, but faster. */
 export function nativeLatin1(bytes: Uint8Array, start: number, end: number): string {
   return latin1Slice.call(bytes, start, end);
 }
 
-/** For `useTextCopier` in `base/bytes.ts`. */
+/** For `useTextCopier` in `base/encoding/bytes.ts`. */
 export function copyLatin1(text: string, target: Uint8Array, start: number): void {
   Buffer.from(target.buffer, target.byteOffset, target.length).write(text, start, "latin1");
 }

@@ -9,7 +9,7 @@
  *     ARGV    the lease, the arguments of lock 1, the arguments of lock 2, …
  *     reply   an array with one element per lock
  */
-import { hashSlot } from "../base/hash-slot.ts";
+import { hashSlot } from "../base/slots/hash-slot.ts";
 import type { EvalOperation } from "../machine/operation.ts";
 
 interface Layout {

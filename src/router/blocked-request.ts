@@ -1,5 +1,5 @@
 /** The base class of all commands that can block a connection. `blocked-table.ts` describes how they are managed. */
-import type { ClientIdentity } from "../base/client-identity.ts";
+import type { ClientIdentity } from "../base/identity/client-identity.ts";
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import type { ClientContext, Lane, RoutedSink } from "./lane.ts";
 

@@ -9,8 +9,8 @@
  *   itself, so it uses a timer with millisecond resolution.
  */
 import { isWithinShare } from "../base/fair-share.ts";
-import type { HeapItem } from "../base/heap.ts";
-import { Heap, NOT_IN_HEAP } from "../base/heap.ts";
+import type { HeapItem } from "../base/collections/heap.ts";
+import { Heap, NOT_IN_HEAP } from "../base/collections/heap.ts";
 import type { Millis } from "../base/ids.ts";
 import { LOCK_REQUESTS_MAX, LOCK_WATCHERS_MAX } from "../base/limits.ts";
 import type { Scheduler } from "../base/ports.ts";

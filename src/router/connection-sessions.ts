@@ -12,7 +12,7 @@
  * The end of a session is sent after the session's requests, and is retried until it is applied or the session is
  * resumed on this node.
  */
-import { gather } from "../base/gather.ts";
+import { gather } from "../base/scheduling/gather.ts";
 import type { GroupId, Millis } from "../base/ids.ts";
 import { LOCK_REQUESTS_MAX, UNREPORTED_SESSION_GRACE_MS } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
@@ -24,7 +24,7 @@ import { nxSessionId } from "../machine/locks/polling/nx-request.ts";
 import { isStreamSession } from "../machine/locks/stream-session.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { ReplySink } from "../group/request.ts";
-import { isMoved } from "../machine/results.ts";
+import { isMoved } from "../machine/replies/results.ts";
 import type { NodeContext } from "./node-context.ts";
 import * as errors from "../group/error-replies.ts";
 import type { CleanupOptions, LockCleanups } from "./lock-cleanups.ts";

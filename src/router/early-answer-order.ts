@@ -6,7 +6,7 @@
  * reads it passes only {@link READ_VERSION}, which says nothing about any request. A node with agents sends that read
  * many times per second.
  */
-import type { SequenceMap } from "../base/sequence-map.ts";
+import type { SequenceMap } from "../base/collections/sequence-map.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { ClientContext, Lane } from "./lane.ts";
 import { READ_VERSION } from "./lock-version.ts";

@@ -1,7 +1,7 @@
 /** The state with which the router keeps the requests of one connection in order: see `router.ts`. */
 import type { GroupId } from "../base/ids.ts";
-import type { KeySlot } from "../base/key-slots.ts";
-import { keySlot } from "../base/key-slots.ts";
+import type { KeySlot } from "../base/slots/key-slots.ts";
+import { keySlot } from "../base/slots/key-slots.ts";
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import { slotsOf } from "../machine/operations/table.ts";

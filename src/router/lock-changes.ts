@@ -4,9 +4,9 @@
  *
  *          unknown │ since ─ ─ latest change per key ─ ─▶ applied
  */
-import { keySlot } from "../base/key-slots.ts";
+import { keySlot } from "../base/slots/key-slots.ts";
 import { LOCK_CHANGES_KEPT_MAX } from "../base/limits.ts";
-import { NameMap } from "../base/name-map.ts";
+import { NameMap } from "../base/collections/name-map.ts";
 import type { Group } from "../group/group.ts";
 import type { EventFilter, EventSource } from "../group/subscriptions.ts";
 import { startedVersion } from "../group/summary.ts";

@@ -2,7 +2,7 @@
  * Delivers the operations that clean up after clients: withdrawals, session ends and elements that are put back. No
  * client would retry them, so this node retries each one until its group has applied it.
  */
-import { gather } from "../base/gather.ts";
+import { gather } from "../base/scheduling/gather.ts";
 import type { GroupId } from "../base/ids.ts";
 import { LOCK_CLEANUPS_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";

@@ -1,5 +1,5 @@
 /** The lock session of one connection. `connection-sessions.ts` describes the life cycle of sessions. */
-import type { CommandName } from "../base/command-name.ts";
+import type { CommandName } from "../base/identity/command-name.ts";
 import type { GroupId } from "../base/ids.ts";
 
 /** A request of the session that has not been answered yet. */

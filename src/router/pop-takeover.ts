@@ -3,7 +3,7 @@
  * stays active meanwhile, and an element goes into its receipt.
  */
 import type { Millis } from "../base/ids.ts";
-import { keySlot } from "../base/key-slots.ts";
+import { keySlot } from "../base/slots/key-slots.ts";
 import { isError } from "../base/reply.ts";
 import type { RequestState } from "../machine/locks/find-request.ts";
 import { lookUpOperation, requestStates } from "../machine/locks/find-request.ts";

@@ -4,7 +4,7 @@
  * [S3] A resent write gets its real result or UNKNOWN. A rejection that its group has not stored says nothing about the
  * other copies.
  */
-import { isValidName } from "../base/command-name.ts";
+import { isValidName } from "../base/identity/command-name.ts";
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import { resendUnknown } from "../group/error-replies.ts";

@@ -2,19 +2,19 @@
  * Maps keys to groups, based on the groups' summaries. A route may be stale. The group then rejects the request, which
  * costs a retry but can never cause a double grant [M2].
  */
-import { groupOfHashSlot, groupOfKey, HASH_SLOTS } from "../base/hash-slot.ts";
+import { groupOfHashSlot, groupOfKey, HASH_SLOTS } from "../base/slots/hash-slot.ts";
 import type { GroupId } from "../base/ids.ts";
-import type { KeySlot } from "../base/key-slots.ts";
-import { keySlot, KeySlots, namespaceOf, NAMESPACES } from "../base/key-slots.ts";
+import type { KeySlot } from "../base/slots/key-slots.ts";
+import { keySlot, KeySlots, namespaceOf, NAMESPACES } from "../base/slots/key-slots.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import type { Catalog } from "../group/catalog.ts";
 import type { Group } from "../group/group.ts";
 import { findGroup } from "../group/group.ts";
-import type { ClusterMap, ForeignPart } from "../machine/cluster-map.ts";
-import { decodeMap } from "../machine/cluster-map.ts";
+import type { ClusterMap, ForeignPart } from "../machine/cluster/cluster-map.ts";
+import { decodeMap } from "../machine/cluster/cluster-map.ts";
 import { foreignParts } from "../machine/split/sides.ts";
 import { wrongCluster } from "../machine/error-replies.ts";
-import { withTlsAddresses } from "../machine/result-encoding.ts";
+import { withTlsAddresses } from "../machine/replies/result-encoding.ts";
 import { databaseOf, slotsOf, soleSlotOf } from "../machine/operations/table.ts";
 import type { Operation } from "../machine/operation.ts";
 

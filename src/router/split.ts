@@ -7,7 +7,7 @@ import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import { firstError, mergeOk, mergeSum } from "../commands/plans.ts";
 import type { EvalOperation, KeysOperation, Operation } from "../machine/operation.ts";
-import { groupBy } from "../base/group-by.ts";
+import { groupBy } from "../base/collections/group-by.ts";
 import { batchItemsOf, batchOf } from "./batch-scripts.ts";
 import type { RoutedSink } from "./lane.ts";
 

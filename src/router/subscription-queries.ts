@@ -4,7 +4,7 @@
  * Some libraries take a lock by being the only subscriber of a channel, so a count must never be too low. Every node is
  * asked when the command arrives, which covers all subscriptions that were confirmed before it. If a node cannot be
  * reached, the command fails, because that node may still have subscribers. It also fails while a node hands its
- * subscribers to the others, and until a removed node has had time to disconnect its own: see `server/presence-locks.ts`.
+ * subscribers to the others, and until a removed node has had time to disconnect its own: see `server/messages/presence-locks.ts`.
  */
 import type { NodeId } from "../base/ids.ts";
 import {

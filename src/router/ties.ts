@@ -9,13 +9,13 @@
  * meantime go into its next packet.
  */
 import type { GroupId } from "../base/ids.ts";
-import type { KeySlot } from "../base/key-slots.ts";
-import { KeySlots, namespaceOf } from "../base/key-slots.ts";
+import type { KeySlot } from "../base/slots/key-slots.ts";
+import { KeySlots, namespaceOf } from "../base/slots/key-slots.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import * as errors from "../group/error-replies.ts";
 import { findGroup } from "../group/group.ts";
-import type { ClusterMap, Move } from "../machine/cluster-map.ts";
-import { destinationOf, openMoves } from "../machine/cluster-map.ts";
+import type { ClusterMap, Move } from "../machine/cluster/cluster-map.ts";
+import { destinationOf, openMoves } from "../machine/cluster/cluster-map.ts";
 import type { NodeContext } from "./node-context.ts";
 import type { Departures } from "./departures.ts";
 import { NO_GROUP } from "./routes.ts";

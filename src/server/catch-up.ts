@@ -2,7 +2,7 @@
  * Waits until this node has applied everything that was acknowledged before a command, so that the command can rely on
  * the node's own copy of the state. A follower replies as soon as the leader has applied an entry, which is earlier.
  */
-import { gather } from "../base/gather.ts";
+import { gather } from "../base/scheduling/gather.ts";
 import type { GroupId, Millis } from "../base/ids.ts";
 import type { ErrorReply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";

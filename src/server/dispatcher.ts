@@ -6,13 +6,13 @@
  * commands for different groups may take effect in any order, but their replies keep the order of the pipeline.
  */
 import { unreachable } from "../base/assert.ts";
-import { encodeClient } from "../base/client-identity.ts";
-import { gather } from "../base/gather.ts";
+import { encodeClient } from "../base/identity/client-identity.ts";
+import { gather } from "../base/scheduling/gather.ts";
 import type { GroupId } from "../base/ids.ts";
 import { LOCK_SHOWN_BYTES } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import { NIL_ARRAY } from "../base/reply.ts";
-import { WarningThrottle } from "../base/warning-throttle.ts";
+import { WarningThrottle } from "../base/scheduling/warning-throttle.ts";
 import { noteScriptDenial } from "../commands/access/acl-log.ts";
 import type {
   ClientWarning,
@@ -31,27 +31,27 @@ import { isHeavy } from "../machine/operations/heavy.ts";
 import { isWrite, keyNames, needsGuard } from "../machine/operations/table.ts";
 import { namesIn } from "../machine/namespace.ts";
 import type { Operation } from "../machine/operation.ts";
-import { isMoved } from "../machine/results.ts";
+import { isMoved } from "../machine/replies/results.ts";
 import type { RoutedSink } from "../router/lane.ts";
 import type { Router } from "../router/router.ts";
 import type { Routes } from "../router/routes.ts";
 import { NO_GROUP } from "../router/routes.ts";
-import { audited, describeAction } from "./audit.ts";
-import { currentDenial, recheckBlockedCommand } from "./blocked-permissions.ts";
-import { kindsToPrepare } from "./subscribing-commands.ts";
+import { audited, describeAction } from "./diagnostics/audit.ts";
+import { currentDenial, recheckBlockedCommand } from "./connections/blocked-permissions.ts";
+import { kindsToPrepare } from "./messages/subscribing-commands.ts";
 import { CatchUp } from "./catch-up.ts";
-import type { ClientNodes } from "./client-nodes.ts";
-import type { Connection } from "./connection.ts";
+import type { ClientNodes } from "./discovery/client-nodes.ts";
+import type { Connection } from "./connections/connection.ts";
 import * as errors from "./error-replies.ts";
 import { runSteps, sendToAll, sendToGroup } from "./group-plans.ts";
 import type { LockLog } from "./locks/lock-log.ts";
 import type { LockPlans } from "./locks/lock-plans.ts";
 import type { NxWaits } from "./locks/nx-waits.ts";
-import { guarded, planAfterFailure } from "./request-failure.ts";
-import type { PubSub } from "./pubsub.ts";
-import type { Counters } from "./statistics.ts";
+import { guarded, planAfterFailure } from "./connections/request-failure.ts";
+import type { PubSub } from "./messages/pubsub.ts";
+import type { Counters } from "./diagnostics/statistics.ts";
 import type { TenantTraffic } from "./tenants/tenant-traffic.ts";
-import type { Tracking } from "./tracking.ts";
+import type { Tracking } from "./messages/tracking.ts";
 
 /** Replaces the plan of a command whose client has already disconnected, see `StaleInput`. */
 const CLIENT_LEFT: Plan = { kind: "reply", reply: errors.CLIENT_LEFT };

@@ -8,7 +8,7 @@ import { onBehalfOf } from "../group/request.ts";
 import { RESEND_UNKNOWN } from "../machine/error-replies.ts";
 import type { Operation } from "../machine/operation.ts";
 import { isWrite } from "../machine/operations/table.ts";
-import { isMoved } from "../machine/results.ts";
+import { isMoved } from "../machine/replies/results.ts";
 import type { RoutedSink, SendMethod } from "../router/lane.ts";
 import { aboutTicket } from "../router/lane.ts";
 import { isResent } from "../router/resends.ts";

@@ -5,7 +5,7 @@ import { createServer } from "node:net";
 import { createServer as createTlsServer } from "node:tls";
 import { listenerOptions, secureListener, type ClientTls } from "../transport/tls.ts";
 import { listenOn } from "./listen.ts";
-import { limitHandshakes } from "./pending-handshakes.ts";
+import { limitHandshakes } from "./admission/pending-handshakes.ts";
 
 /** Reports each connection that this process accepts, including those of the HTTP and peer listeners. */
 const ACCEPTED = channel("net.server.socket");

@@ -1,7 +1,7 @@
 /** Implements `ServerPort`, through which commands such as INFO, CONFIG and CLIENT access the running node. */
 import { randomBytes, randomInt } from "node:crypto";
-import { encodeClient } from "../base/client-identity.ts";
-import { HASHED_BYTES_MAX } from "../base/name-map.ts";
+import { encodeClient } from "../base/identity/client-identity.ts";
+import { HASHED_BYTES_MAX } from "../base/collections/name-map.ts";
 import type { NodeId } from "../base/ids.ts";
 import { DATABASES } from "../base/limits.ts";
 import type { Clock } from "../base/ports.ts";
@@ -19,13 +19,13 @@ import { describeBallot } from "../paxos/ballot.ts";
 import type { NodeCore } from "../core/node-core.ts";
 import type { GroupSummary } from "../group/summary.ts";
 import { HASHES } from "./hashes.ts";
-import { KeyCounters } from "./key-counters.ts";
+import { KeyCounters } from "./diagnostics/key-counters.ts";
 import type { LockPlans } from "./locks/lock-plans.ts";
 import { lockPort } from "./locks/lock-plans.ts";
-import { fatalOnFailure } from "./request-failure.ts";
+import { fatalOnFailure } from "./connections/request-failure.ts";
 import type { Server } from "./server.ts";
 import { Tenants } from "./tenants/tenants.ts";
-import { slotsPort } from "./slots-port.ts";
+import { slotsPort } from "./discovery/slots-port.ts";
 
 export interface ServerPortOptions {
   readonly clock: Clock;

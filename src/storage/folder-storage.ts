@@ -12,7 +12,7 @@
  * After a failed write, the caller may retry it or submit a different one.
  */
 import { assert } from "../base/assert.ts";
-import type { ByteWriter } from "../base/bytes.ts";
+import type { ByteWriter } from "../base/encoding/bytes.ts";
 import type { GroupId, Millis, NodeId } from "../base/ids.ts";
 import { LOG_SEGMENT_BYTES } from "../base/limits.ts";
 import type {

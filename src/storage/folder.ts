@@ -19,7 +19,7 @@ import { dirname, join } from "node:path";
 import { assert } from "../base/assert.ts";
 import type { NodeId } from "../base/ids.ts";
 import { GROUPS_MAX } from "../base/limits.ts";
-import { isDescendantOf } from "../base/lineage.ts";
+import { isDescendantOf } from "../base/identity/lineage.ts";
 import { ownFolder } from "./folder-owner.ts";
 import {
   BOOT_ROW,

@@ -30,8 +30,8 @@
  * Formats 2 and 3 store the same rows in the LMDB file `data.mdb`, and are converted to format 4 at the first
  * start (`migration.ts`). Format 2 has no feature levels. Format 1 was never released and is rejected.
  */
-import { ByteReader, ByteWriter } from "../base/bytes.ts";
-import { crc32c } from "../base/crc32c.ts";
+import { ByteReader, ByteWriter } from "../base/encoding/bytes.ts";
+import { crc32c } from "../base/encoding/crc32c.ts";
 import type { GroupId, NodeId, LogIndex } from "../base/ids.ts";
 import { GROUPS_MAX } from "../base/limits.ts";
 import type { DropMark } from "../base/ports.ts";

@@ -25,8 +25,8 @@
  * row (`format.ts`) detects such a loss, but only up to the last checkpoint, segment switch or clean
  * shutdown.
  */
-import { ByteReader, ByteWriter } from "../base/bytes.ts";
-import { crc32c } from "../base/crc32c.ts";
+import { ByteReader, ByteWriter } from "../base/encoding/bytes.ts";
+import { crc32c } from "../base/encoding/crc32c.ts";
 import type { AcceptedRecord, PromiseRecord } from "../base/ports.ts";
 import {
   decodePromise,

@@ -9,7 +9,7 @@
  * new one.
  */
 import { present } from "../base/assert.ts";
-import { ByteQueue } from "../base/byte-queue.ts";
+import { ByteQueue } from "../base/collections/byte-queue.ts";
 import type { Ballot, GroupId, LogIndex } from "../base/ids.ts";
 import type { AcceptedRecord } from "../base/ports.ts";
 

@@ -5,7 +5,7 @@
 import { renameSync } from "node:fs";
 import { open, readdir, rm, type FileHandle } from "node:fs/promises";
 import { join } from "node:path";
-import { ByteWriter } from "../base/bytes.ts";
+import { ByteWriter } from "../base/encoding/bytes.ts";
 import type { LogEnd } from "./log-reader.ts";
 import { segmentName, segmentNumber, writeSegmentHead } from "./log-segment.ts";
 

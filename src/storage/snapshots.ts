@@ -4,7 +4,7 @@
  */
 import { join } from "node:path";
 import { assert, BugError, present } from "../base/assert.ts";
-import { ByteWriter } from "../base/bytes.ts";
+import { ByteWriter } from "../base/encoding/bytes.ts";
 import type { GroupId } from "../base/ids.ts";
 import { ReadFailure, type SnapshotView } from "../base/ports.ts";
 import { checkpointRow, DATA_FILE, decodeCheckpoint, rowsTable } from "./format.ts";

@@ -26,8 +26,8 @@ import {
   statSync,
 } from "node:fs";
 import { dirname } from "node:path";
-import { ByteReader, ByteWriter } from "../base/bytes.ts";
-import { crc32c } from "../base/crc32c.ts";
+import { ByteReader, ByteWriter } from "../base/encoding/bytes.ts";
+import { crc32c } from "../base/encoding/crc32c.ts";
 import { STATE_RUNS_MAX } from "../base/limits.ts";
 import { DirectFile, isDirectUnsupported } from "./direct-reads.ts";
 import { FOLDER_TABLE } from "./format.ts";

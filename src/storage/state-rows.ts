@@ -5,7 +5,7 @@
  * Only one block per run is in memory at a time, regardless of the size of the state.
  */
 import { readSync } from "node:fs";
-import { crc32c } from "../base/crc32c.ts";
+import { crc32c } from "../base/encoding/crc32c.ts";
 import { BLOCK_BYTES } from "../wire/row-blocks.ts";
 import type { DirectFile } from "./direct-reads.ts";
 

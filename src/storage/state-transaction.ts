@@ -11,9 +11,9 @@
  * The catalogue lists the blocks in order. A catalogue entry with zero rows deletes all older rows of its
  * table. The header's checksum is seeded with the file's seed.
  */
-import type { ByteWriter } from "../base/bytes.ts";
-import { ByteReader } from "../base/bytes.ts";
-import { crc32c } from "../base/crc32c.ts";
+import type { ByteWriter } from "../base/encoding/bytes.ts";
+import { ByteReader } from "../base/encoding/bytes.ts";
+import { crc32c } from "../base/encoding/crc32c.ts";
 import { BLOCK_BYTES, type RowBlock } from "../wire/row-blocks.ts";
 import { FOLDER_TABLE } from "./format.ts";
 import { writeAll } from "./rewrite.ts";

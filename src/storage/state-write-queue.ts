@@ -1,5 +1,5 @@
 /** Runs writes to the state file one at a time: checkpoints, received snapshots and directory metadata. */
-import type { ByteWriter } from "../base/bytes.ts";
+import type { ByteWriter } from "../base/encoding/bytes.ts";
 import type { Stored } from "../base/ports.ts";
 import type { WorkThread } from "./work-thread.ts";
 

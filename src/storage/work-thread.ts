@@ -2,7 +2,7 @@
 import { fileURLToPath } from "node:url";
 import { MessageChannel, Worker, type MessagePort, type WorkerOptions } from "node:worker_threads";
 import { assert, present } from "../base/assert.ts";
-import { ByteWriter } from "../base/bytes.ts";
+import { ByteWriter } from "../base/encoding/bytes.ts";
 import type { Millis } from "../base/ids.ts";
 import type { Stored } from "../base/ports.ts";
 import { type StorageOptions, VERIFY_PAUSE_MS } from "./folder.ts";

@@ -10,7 +10,7 @@
  * written to disk, so it may change freely.
  */
 import { assert } from "../base/assert.ts";
-import { ByteReader, ByteWriter } from "../base/bytes.ts";
+import { ByteReader, ByteWriter } from "../base/encoding/bytes.ts";
 import type { DropMark, Rewritten, RowWrite } from "../base/ports.ts";
 import { RowBlocks, rowsOfBlocks, type RowBlock } from "../wire/row-blocks.ts";
 import {

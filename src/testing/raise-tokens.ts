@@ -1,7 +1,7 @@
 /** Gives an unused node 16-digit fencing tokens. It restores an empty backup, so that the server needs no test mode. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Redis } from "ioredis";
-import { ByteWriter } from "../base/bytes.ts";
+import { ByteWriter } from "../base/encoding/bytes.ts";
 import { writeOperation } from "../machine/operations/table.ts";
 
 /**

@@ -4,8 +4,8 @@
  * This class does no I/O, so the simulator runs the same code.
  */
 import type { NodeId } from "../base/ids.ts";
-import type { Lineage } from "../base/lineage.ts";
-import { EMPTY_ROSTER } from "../base/roster.ts";
+import type { Lineage } from "../base/identity/lineage.ts";
+import { EMPTY_ROSTER } from "../base/identity/roster.ts";
 import { Rivals } from "./copy-check.ts";
 import type { Check } from "./dialing.ts";
 import type { Acquaintance, Identity, Refusal } from "./handshake.ts";

@@ -8,7 +8,7 @@
  * | checksum | u32, little endian: CRC-32C of the length, version and body |
  * | body | see `wire/peer-codec.ts` |
  */
-import { crc32c } from "../base/crc32c.ts";
+import { crc32c } from "../base/encoding/crc32c.ts";
 import { PEER_BODY_BYTES_MAX } from "../base/limits.ts";
 
 export const FRAME_VERSION = 1;

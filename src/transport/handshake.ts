@@ -26,12 +26,12 @@
  * identity, which earlier releases ignore. A node links only with peers that support `LEAST_FEATURE_LEVEL`, and
  * the peer's feature level determines which messages it may be sent.
  */
-import { ByteReader, ByteWriter } from "../base/bytes.ts";
-import { crc32c } from "../base/crc32c.ts";
+import { ByteReader, ByteWriter } from "../base/encoding/bytes.ts";
+import { crc32c } from "../base/encoding/crc32c.ts";
 import type { Millis, NodeId } from "../base/ids.ts";
 import { PEER_HANDSHAKE_BYTES_MAX } from "../base/limits.ts";
-import type { Lineage } from "../base/lineage.ts";
-import { isDescendantOf, parentClusterId } from "../base/lineage.ts";
+import type { Lineage } from "../base/identity/lineage.ts";
+import { isDescendantOf, parentClusterId } from "../base/identity/lineage.ts";
 import { PROTECTIONS, type Protection } from "../base/protection.ts";
 import { LEAST_FEATURE_LEVEL } from "../machine/feature-level.ts";
 

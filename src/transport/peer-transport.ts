@@ -20,7 +20,7 @@ import { formatEndpoint } from "../base/address.ts";
 import { assert } from "../base/assert.ts";
 import type { NodeId } from "../base/ids.ts";
 import { PEER_HANDSHAKES_MAX } from "../base/limits.ts";
-import type { Lineage } from "../base/lineage.ts";
+import type { Lineage } from "../base/identity/lineage.ts";
 import type {
   LinkProblem,
   PeerAddress,
@@ -29,7 +29,7 @@ import type {
   TransportHandler,
 } from "../base/ports.ts";
 import { PROTECTIONS, type Protection } from "../base/protection.ts";
-import type { Roster } from "../base/roster.ts";
+import type { Roster } from "../base/identity/roster.ts";
 import type { Acquaintances } from "./admission.ts";
 import { PeerAdmission } from "./admission.ts";
 import type { AnswerOutcome } from "./answering.ts";

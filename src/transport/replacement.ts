@@ -4,8 +4,8 @@
  * restored on it once, for example in a drill.
  */
 import type { NodeId } from "../base/ids.ts";
-import type { Roster } from "../base/roster.ts";
-import { replacedDirectories } from "../base/roster.ts";
+import type { Roster } from "../base/identity/roster.ts";
+import { replacedDirectories } from "../base/identity/roster.ts";
 import type { Identity, Refusal } from "./handshake.ts";
 
 /** The format of a refusal can never change, so the evidence is part of its text. */

@@ -6,7 +6,7 @@
  */
 import { isIP } from "node:net";
 import { isLoopback, parseEndpoint } from "../base/address.ts";
-import { backOff } from "../base/backoff.ts";
+import { backOff } from "../base/scheduling/backoff.ts";
 import type { Dial, DialOutcome } from "./dialing.ts";
 import type { TransportTiming } from "./timing.ts";
 

@@ -2,7 +2,7 @@
 import { statSync } from "node:fs";
 import { createSecureContext, type Server as TlsServer, type TLSSocket } from "node:tls";
 import type { CertificateStatus, TlsFiles, TlsPolicy } from "../base/tls-settings.ts";
-import { WarningThrottle } from "../base/warning-throttle.ts";
+import { WarningThrottle } from "../base/scheduling/warning-throttle.ts";
 import { callerCertificateError, NO_CERTIFICATE } from "./caller-certificate.ts";
 import { expiryState, firstToExpire, type Validity } from "./certificate-expiry.ts";
 import type { OptionFile, Usage } from "./tls-files.ts";

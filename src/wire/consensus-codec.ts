@@ -15,12 +15,12 @@
  * The Paxos group checks the message against its own state.
  */
 import { assert } from "../base/assert.ts";
-import type { ByteReader, ByteWriter } from "../base/bytes.ts";
+import type { ByteReader, ByteWriter } from "../base/encoding/bytes.ts";
 import type { Ballot, LogIndex } from "../base/ids.ts";
 import { nodeOf, roundOf } from "../paxos/ballot.ts";
 import type { NackReason, PaxosMessage } from "../paxos/messages.ts";
 import type { AcceptedEntry } from "../paxos/records.ts";
-import { readFlag, readWord, writeFlag, writeWord } from "../base/fields.ts";
+import { readFlag, readWord, writeFlag, writeWord } from "../base/encoding/fields.ts";
 
 /**
  * No real log index or ballot reaches this value. A higher one could make the receiver count beyond the safe

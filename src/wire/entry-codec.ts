@@ -16,7 +16,7 @@
  * to all later operations. An empty identity means no client, which is also the initial value. A name applies only
  * to the next operation.
  *
- * `base/bytes.ts` defines the primitives, and `machine/operations/` defines the operations. The first
+ * `base/encoding/bytes.ts` defines the primitives, and `machine/operations/` defines the operations. The first
  * byte is never 0xFF, which marks the values that Paxos itself writes. An entry has no checksum, because
  * the log record or peer message that contains it has one.
  *
@@ -27,14 +27,14 @@
  * It has no `parts`, proposal or origins.
  */
 import { assert } from "../base/assert.ts";
-import type { ClientIdentity } from "../base/client-identity.ts";
-import { ByteReader, ByteWriter } from "../base/bytes.ts";
-import type { CommandName } from "../base/command-name.ts";
+import type { ClientIdentity } from "../base/identity/client-identity.ts";
+import { ByteReader, ByteWriter } from "../base/encoding/bytes.ts";
+import type { CommandName } from "../base/identity/command-name.ts";
 import type { Entry, OperationOrigin, Proposal } from "../machine/entry.ts";
 import { NO_ORIGINS } from "../machine/entry.ts";
 import type { Operation } from "../machine/operation.ts";
 import { nativeLatin1 } from "../resp/latin-buffer.ts";
-import { readNode, writeNode } from "../base/fields.ts";
+import { readNode, writeNode } from "../base/encoding/fields.ts";
 import { readOperation, writeOperation } from "../machine/operations/table.ts";
 import { readName, writeName } from "./name-codec.ts";
 

@@ -16,9 +16,9 @@
  * none, unless it names another.
  */
 import { assert, present } from "../base/assert.ts";
-import type { ByteReader, ByteWriter } from "../base/bytes.ts";
-import type { CommandName } from "../base/command-name.ts";
-import { readWord, writeOptionalNode, writeWord } from "../base/fields.ts";
+import type { ByteReader, ByteWriter } from "../base/encoding/bytes.ts";
+import type { CommandName } from "../base/identity/command-name.ts";
+import { readWord, writeOptionalNode, writeWord } from "../base/encoding/fields.ts";
 import type { GroupId } from "../base/ids.ts";
 import { FORWARD_BATCH_REQUESTS_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";

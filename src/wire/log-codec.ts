@@ -12,9 +12,9 @@
  * Each `check` is a CRC-32C. In a commit header or promise it covers the preceding bytes, and in a record the
  * following bytes. The sequence number reveals a missing or misplaced commit.
  */
-import type { ByteWriter } from "../base/bytes.ts";
-import { ByteReader } from "../base/bytes.ts";
-import { crc32c } from "../base/crc32c.ts";
+import type { ByteWriter } from "../base/encoding/bytes.ts";
+import { ByteReader } from "../base/encoding/bytes.ts";
+import { crc32c } from "../base/encoding/crc32c.ts";
 import type { AcceptedRecord, PromiseRecord } from "../base/ports.ts";
 
 /** The format version of commit records and promises that this release writes and reads. */

@@ -7,9 +7,9 @@
  * ```
  * The user and the stream are left out if they are those of the previous name.
  */
-import type { ByteReader, ByteWriter } from "../base/bytes.ts";
-import type { CommandName } from "../base/command-name.ts";
-import { isValidName } from "../base/command-name.ts";
+import type { ByteReader, ByteWriter } from "../base/encoding/bytes.ts";
+import type { CommandName } from "../base/identity/command-name.ts";
+import { isValidName } from "../base/identity/command-name.ts";
 
 const IS_RESENT = 1;
 const SAME_USER = 2;

@@ -30,8 +30,8 @@
  * needs an unused code, and may be sent only to nodes whose feature level supports it (`Outbound.featureLevelOf`).
  */
 import { assert } from "../base/assert.ts";
-import type { ByteWriter } from "../base/bytes.ts";
-import { ByteReader } from "../base/bytes.ts";
+import type { ByteWriter } from "../base/encoding/bytes.ts";
+import { ByteReader } from "../base/encoding/bytes.ts";
 import {
   CHANNEL_BYTES_MAX,
   GROUPS_MAX,
@@ -41,7 +41,14 @@ import {
 import type { GroupId } from "../base/ids.ts";
 import { nativeLatin1 } from "../resp/latin-buffer.ts";
 import { readPaxosMessage, writePaxosMessage } from "./consensus-codec.ts";
-import { readDb, readFlag, readTexts, writeDb, writeFlag, writeTexts } from "../base/fields.ts";
+import {
+  readDb,
+  readFlag,
+  readTexts,
+  writeDb,
+  writeFlag,
+  writeTexts,
+} from "../base/encoding/fields.ts";
 import { readForward, readForwarded, writeForward, writeForwarded } from "./forward-codec.ts";
 import type { PeerMessage, PublishMessage, SnapshotRow } from "./peer-messages.ts";
 import { batchLength } from "./peer-messages.ts";

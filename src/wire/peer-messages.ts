@@ -5,8 +5,8 @@
  * `peer-codec.ts`. Messages within a body keep their order, but bodies may be lost, duplicated, delayed or
  * reordered.
  */
-import type { ClientIdentity } from "../base/client-identity.ts";
-import type { CommandName } from "../base/command-name.ts";
+import type { ClientIdentity } from "../base/identity/client-identity.ts";
+import type { CommandName } from "../base/identity/command-name.ts";
 import type { GroupId, Millis, NodeId, LogIndex } from "../base/ids.ts";
 import type { Reply } from "../base/reply.ts";
 import type { WaitEnd } from "../machine/locks/find-request.ts";

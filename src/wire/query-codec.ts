@@ -1,6 +1,6 @@
 /** The encoding of queries and their results. Queries are encoded by position, so add new ones at the end. */
-import { HASH_SLOTS } from "../base/hash-slot.ts";
-import { NAMESPACES } from "../base/key-slots.ts";
+import { HASH_SLOTS } from "../base/slots/hash-slot.ts";
+import { NAMESPACES } from "../base/slots/key-slots.ts";
 import type { Field } from "../machine/operations/fields.ts";
 import { db, flag, listOf, node, nullable, number, u32 } from "../machine/operations/fields.ts";
 import { recordOf, unionOf } from "../machine/operations/record.ts";

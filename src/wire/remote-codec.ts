@@ -1,6 +1,6 @@
 /** The encoding of the messages in `remote-messages.ts`. Each is its code, followed by its fields in this order. */
-import type { EncodedSlots } from "../base/key-slots.ts";
-import { isSlotsText, KeySlots } from "../base/key-slots.ts";
+import type { EncodedSlots } from "../base/slots/key-slots.ts";
+import { isSlotsText, KeySlots } from "../base/slots/key-slots.ts";
 import { FEED_BUCKETS } from "../base/limits.ts";
 import type { OwnershipFacts, Verdict } from "../machine/moves/ownership.ts";
 import type { Field, Fields, ValuesOf } from "../machine/operations/fields.ts";

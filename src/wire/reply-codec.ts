@@ -21,14 +21,14 @@
  * | 19 | verbatim | format:text, text |
  * | 20 | map as an array of pairs | as that of a map |
  *
- * Never change or reuse a code. Typed results are encoded as their text, see `machine/result-encoding.ts`.
+ * Never change or reuse a code. Typed results are encoded as their text, see `machine/replies/result-encoding.ts`.
  */
 import { assert, unreachable } from "../base/assert.ts";
-import { ByteReader, ByteWriter } from "../base/bytes.ts";
+import { ByteReader, ByteWriter } from "../base/encoding/bytes.ts";
 import { REPLY_DEPTH_MAX } from "../base/limits.ts";
 import type { DoubleReply, Reply } from "../base/reply.ts";
 import { NIL_ARRAY, OK, status } from "../base/reply.ts";
-import { decodeError, decodeStatus } from "../machine/result-encoding.ts";
+import { decodeError, decodeStatus } from "../machine/replies/result-encoding.ts";
 
 const NIL = 0;
 const INTEGER = 1;

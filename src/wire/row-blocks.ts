@@ -8,7 +8,7 @@
  * Blocks avoid one buffer per row. Those buffers would use more memory than the locks themselves, and would
  * live long enough to need a full garbage collection.
  */
-import { ByteReader, ByteWriter } from "../base/bytes.ts";
+import { ByteReader, ByteWriter } from "../base/encoding/bytes.ts";
 import type { RowWrite, StoredRow } from "../base/ports.ts";
 
 /** The target size of a block. The rows of a block are read and verified together. */

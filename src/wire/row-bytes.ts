@@ -1,9 +1,9 @@
-/** Encodes and decodes the fields of a state row; see `machine/row-fields.ts`. */
+/** Encodes and decodes the fields of a state row; see `machine/checkpoint/row-fields.ts`. */
 import { assert } from "../base/assert.ts";
-import { ByteReader, ByteWriter } from "../base/bytes.ts";
+import { ByteReader, ByteWriter } from "../base/encoding/bytes.ts";
 import type { NodeId } from "../base/ids.ts";
-import type { StoredReply } from "../machine/reply-content.ts";
-import type { RowFields, RowFormat } from "../machine/row-fields.ts";
+import type { StoredReply } from "../machine/replies/reply-content.ts";
+import type { RowFields, RowFormat } from "../machine/checkpoint/row-fields.ts";
 import {
   readDb,
   readFlag,
@@ -17,7 +17,7 @@ import {
   writeOptionalNode,
   writeTexts,
   writeWord,
-} from "../base/fields.ts";
+} from "../base/encoding/fields.ts";
 import { readReply, writeReply } from "./reply-codec.ts";
 
 /** A stored reply has at least a sequence gap and a flag that says whether the reply was kept. */

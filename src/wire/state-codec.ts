@@ -19,24 +19,31 @@
  * member  = id:u8  voter:u8 (0 or 1)  address:text
  * deadlock = atMs:number  db:u8  key:text  cycle:texts
  * ```
- * `base/bytes.ts` defines the primitives, and each `check` is the CRC-32C of the preceding bytes. This format must
+ * `base/encoding/bytes.ts` defines the primitives, and each `check` is the CRC-32C of the preceding bytes. This format must
  * stay readable forever, so a changed row needs a new kind and changed metadata needs a new version. Metadata
  * version 1 is for single nodes. Versions 3 and 4 are still written for a group without entries.
  *
  * From feature level 11, the list `flushedBelow` ends with one more element: 2^52 plus the 32-bit fingerprint.
  */
 import { assert } from "../base/assert.ts";
-import type { ByteWriter } from "../base/bytes.ts";
-import { ByteReader } from "../base/bytes.ts";
-import { crc32c } from "../base/crc32c.ts";
+import type { ByteWriter } from "../base/encoding/bytes.ts";
+import { ByteReader } from "../base/encoding/bytes.ts";
+import { crc32c } from "../base/encoding/crc32c.ts";
 import type { ProposalName } from "../machine/entry.ts";
 import type { DeadlockRecord } from "../machine/locks/lock-records.ts";
-import type { RowFields, RowFormat } from "../machine/row-fields.ts";
-import type { MachineMeta, StateRow, TenantDebt } from "../machine/state.ts";
-import { ROW_FORMATS } from "../machine/state.ts";
+import type { RowFields, RowFormat } from "../machine/checkpoint/row-fields.ts";
+import type { MachineMeta, StateRow, TenantDebt } from "../machine/checkpoint/state.ts";
+import { ROW_FORMATS } from "../machine/checkpoint/state.ts";
 import type { Member } from "../paxos/membership.ts";
 import { MEMBERS_MAX } from "../base/limits.ts";
-import { readDb, readFlag, readNode, writeDb, writeFlag, writeNode } from "../base/fields.ts";
+import {
+  readDb,
+  readFlag,
+  readNode,
+  writeDb,
+  writeFlag,
+  writeNode,
+} from "../base/encoding/fields.ts";
 import { RowBlocks } from "./row-blocks.ts";
 import { RowReader, RowWriter } from "./row-bytes.ts";
 

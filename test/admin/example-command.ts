@@ -3,7 +3,7 @@ import { notAMember } from "../../src/admin/errors.ts";
 import { integer, list, record } from "../../src/admin/record.ts";
 import { isError } from "../../src/base/reply.ts";
 import { adminCommand, NODE_ID, parseNodeId } from "../../src/commands/paxos/definition.ts";
-import { preferenceOf } from "../../src/machine/leader-preference.ts";
+import { preferenceOf } from "../../src/machine/cluster/leader-preference.ts";
 import { mapOfReply, READ_MAP } from "../../src/machine/moves/map-operations.ts";
 
 export const FAVOUR = record({ decidedBy: integer, nodes: list(integer) });

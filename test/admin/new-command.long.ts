@@ -12,7 +12,7 @@ import { FAVOUR, favourSpec } from "./example-command.ts";
 
 (ADMIN_COMMANDS as AdminSpec[]).push(favourSpec);
 
-const { describeAction } = await import("../../src/server/audit.ts");
+const { describeAction } = await import("../../src/server/diagnostics/audit.ts");
 const { plan, replyOf } = await import("../commands/fakes.ts");
 const { ClusterWorld, textOf } = await import("../replica/cluster-world.ts");
 

@@ -1,10 +1,10 @@
 /** Pins the names, order and types of the fields of administrative replies. Scripts and released CLIs read them. */
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
-import { KeySlots } from "../../src/base/key-slots.ts";
+import { KeySlots } from "../../src/base/slots/key-slots.ts";
 import type { MapReply, Reply } from "../../src/base/reply.ts";
 import { readStatus, statusReply } from "../../src/admin/status.ts";
-import { decodeMap } from "../../src/machine/cluster-map.ts";
+import { decodeMap } from "../../src/machine/cluster/cluster-map.ts";
 import { HOLD, Scene } from "../cluster/abandon/abandon-scene.ts";
 import { SPLIT, SplitWorld } from "../cluster/split/split-world.ts";
 import { fakeServer, fakeSession, plan } from "../commands/fakes.ts";

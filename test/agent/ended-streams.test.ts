@@ -2,7 +2,7 @@
 import * as assert from "uvu/assert";
 import { EndedStreams } from "../../src/agent/ended-streams.ts";
 import { CANCEL_STREAMS_MAX } from "../../src/agent/frames.ts";
-import type { EndedStream } from "../../src/base/command-name.ts";
+import type { EndedStream } from "../../src/base/identity/command-name.ts";
 import { ENDED_STREAMS_MAX } from "../../src/base/limits.ts";
 import { suite } from "../support/suite.ts";
 

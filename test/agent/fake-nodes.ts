@@ -20,8 +20,8 @@ import {
 } from "../../src/agent/frames.ts";
 import type { AgentEvent, Pipe, PipeEvents } from "../../src/agent/ports.ts";
 import { present } from "../../src/base/assert.ts";
-import { ByteWriter } from "../../src/base/bytes.ts";
-import type { ClusterIdentity } from "../../src/base/cluster-identity.ts";
+import { ByteWriter } from "../../src/base/encoding/bytes.ts";
+import type { ClusterIdentity } from "../../src/base/identity/cluster-identity.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { EventQueue } from "../sim/event-queue.ts";
 import { NodeClock } from "../sim/host/node-clock.ts";

@@ -12,7 +12,7 @@ import {
   NODE_STATES,
   writeFrame,
 } from "../../src/agent/frames.ts";
-import { ByteWriter } from "../../src/base/bytes.ts";
+import { ByteWriter } from "../../src/base/encoding/bytes.ts";
 import { MessageCursor } from "../../src/server/streams/message-cursor.ts";
 import { decodeState } from "../../src/server/streams/stream-state.ts";
 import { suite } from "../support/suite.ts";

@@ -2,7 +2,7 @@
 import * as assert from "uvu/assert";
 import type { Following } from "../../src/agent/address-list.ts";
 import { present } from "../../src/base/assert.ts";
-import type { ClusterIdentity } from "../../src/base/cluster-identity.ts";
+import type { ClusterIdentity } from "../../src/base/identity/cluster-identity.ts";
 import { suite } from "../support/suite.ts";
 import type { FakeNode } from "./fake-nodes.ts";
 import { BALANCER, FakeCluster, VirtualAgent } from "./fake-nodes.ts";

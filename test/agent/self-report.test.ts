@@ -1,7 +1,7 @@
 /** The report of an agent, which a node reads without a login. */
 import * as assert from "uvu/assert";
 import { readSelfReport, type SelfReport } from "../../src/agent/self-report.ts";
-import { ByteReader, ByteWriter } from "../../src/base/bytes.ts";
+import { ByteReader, ByteWriter } from "../../src/base/encoding/bytes.ts";
 import { CONNECTOR_VERSION } from "../../src/client/connector/version.ts";
 import { VERSION } from "../../src/config/version.ts";
 import { suite } from "../support/suite.ts";

@@ -2,7 +2,7 @@
 // runner: slow
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
-import { keySlot, KeySlots } from "../../src/base/key-slots.ts";
+import { keySlot, KeySlots } from "../../src/base/slots/key-slots.ts";
 import { streamSessionId } from "../../src/machine/locks/stream-session.ts";
 import { moveOperation } from "../../src/machine/moves/move-steps.ts";
 import { LockSession } from "../../src/router/lock-session.ts";

@@ -9,7 +9,7 @@ import {
   LINK_REQUEST,
   writeFrame,
 } from "../../src/agent/frames.ts";
-import { ByteWriter } from "../../src/base/bytes.ts";
+import { ByteWriter } from "../../src/base/encoding/bytes.ts";
 import { untilQueued } from "../support/lock-queue.ts";
 import { withPaxlock } from "../support/paxlock-process.ts";
 import type { RespClient } from "../support/resp-client.ts";

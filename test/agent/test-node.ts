@@ -10,7 +10,7 @@ import {
   writeFrame,
 } from "../../src/agent/frames.ts";
 import { present } from "../../src/base/assert.ts";
-import { ByteWriter } from "../../src/base/bytes.ts";
+import { ByteWriter } from "../../src/base/encoding/bytes.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { DEFAULT_TIMINGS } from "../../src/group/timings.ts";
 import type { ScriptEngine } from "../../src/machine/script/port.ts";

@@ -2,8 +2,8 @@
 // runner: slow
 import * as assert from "uvu/assert";
 import { isPartial } from "../../src/backup/copy.ts";
-import { groupOfKey } from "../../src/base/hash-slot.ts";
-import { keySlot, KeySlots } from "../../src/base/key-slots.ts";
+import { groupOfKey } from "../../src/base/slots/hash-slot.ts";
+import { keySlot, KeySlots } from "../../src/base/slots/key-slots.ts";
 import { OK } from "../../src/base/reply.ts";
 import { missingText } from "../../src/cli/backup/summary.ts";
 import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";

@@ -11,7 +11,7 @@ import { planRestore } from "../../src/backup/restore-plan.ts";
 import type { Failure, RestoreOutcome, Steps } from "../../src/backup/restore-steps.ts";
 import { cancelSteps, lengthenSteps, restoreSteps } from "../../src/backup/restore-steps.ts";
 import { present } from "../../src/base/assert.ts";
-import { keySlot, KeySlots } from "../../src/base/key-slots.ts";
+import { keySlot, KeySlots } from "../../src/base/slots/key-slots.ts";
 import { DATABASES, FIRST_TENANT_DATABASE } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";

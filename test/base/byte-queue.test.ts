@@ -1,6 +1,6 @@
 /** The byte queue, compared with a list of buffers. */
 import * as assert from "uvu/assert";
-import { ByteQueue } from "../../src/base/byte-queue.ts";
+import { ByteQueue } from "../../src/base/collections/byte-queue.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { suite } from "../support/suite.ts";
 

@@ -2,8 +2,8 @@
 import * as assert from "uvu/assert";
 import fc from "fast-check";
 import { BugError } from "../../src/base/assert.ts";
-import { ByteReader, ByteWriter, latin1, useTextCopier } from "../../src/base/bytes.ts";
-import { crc32c } from "../../src/base/crc32c.ts";
+import { ByteReader, ByteWriter, latin1, useTextCopier } from "../../src/base/encoding/bytes.ts";
+import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import { copyLatin1 } from "../../src/resp/latin-buffer.ts";
 import { suite } from "../support/suite.ts";
 

@@ -1,7 +1,7 @@
 /** Compares the chunked list with an array. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
-import { CHUNK_ITEMS_MAX, ChunkedList } from "../../src/base/chunked-list.ts";
+import { CHUNK_ITEMS_MAX, ChunkedList } from "../../src/base/collections/chunked-list.ts";
 import { suite } from "../support/suite.ts";
 
 suite("base/chunked-list", (test) => {

@@ -1,8 +1,8 @@
 /** Compares the deadline queue with a sorted array. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
-import { DeadlineQueue } from "../../src/base/deadline-queue.ts";
-import { NOT_IN_HEAP } from "../../src/base/heap.ts";
+import { DeadlineQueue } from "../../src/base/collections/deadline-queue.ts";
+import { NOT_IN_HEAP } from "../../src/base/collections/heap.ts";
 import { suite } from "../support/suite.ts";
 
 interface Lease {

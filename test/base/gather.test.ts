@@ -1,6 +1,6 @@
 /** Waiting for several callbacks. */
 import * as assert from "uvu/assert";
-import { gather } from "../../src/base/gather.ts";
+import { gather } from "../../src/base/scheduling/gather.ts";
 import { suite } from "../support/suite.ts";
 
 suite("base/gather", (test) => {

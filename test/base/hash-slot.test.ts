@@ -1,7 +1,12 @@
 /** Hash slots: the vectors of the Redis cluster specification, the tag rule, and the ranges of groups. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
-import { groupOfHashSlot, HASH_SLOTS, hashSlot, slotsOfGroup } from "../../src/base/hash-slot.ts";
+import {
+  groupOfHashSlot,
+  HASH_SLOTS,
+  hashSlot,
+  slotsOfGroup,
+} from "../../src/base/slots/hash-slot.ts";
 import { suite } from "../support/suite.ts";
 
 suite("base/hash-slot", (test) => {

@@ -1,8 +1,8 @@
 /** Compares the heap with a sorted array. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
-import type { HeapItem } from "../../src/base/heap.ts";
-import { Heap, NOT_IN_HEAP } from "../../src/base/heap.ts";
+import type { HeapItem } from "../../src/base/collections/heap.ts";
+import { Heap, NOT_IN_HEAP } from "../../src/base/collections/heap.ts";
 import { suite } from "../support/suite.ts";
 
 interface Ranked extends HeapItem {

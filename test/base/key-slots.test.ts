@@ -1,14 +1,14 @@
 /** Sets of key slots, and the namespaces of databases. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
-import { HASH_SLOTS, hashSlot } from "../../src/base/hash-slot.ts";
+import { HASH_SLOTS, hashSlot } from "../../src/base/slots/hash-slot.ts";
 import {
   databasesOf,
   keySlot,
   KeySlots,
   namespaceOf,
   NAMESPACES,
-} from "../../src/base/key-slots.ts";
+} from "../../src/base/slots/key-slots.ts";
 import { STATE_DATABASES, TENANTS_DATABASE, USERS_DATABASE } from "../../src/base/limits.ts";
 import { suite } from "../support/suite.ts";
 

@@ -1,7 +1,7 @@
 /** Compares the collections for long names with `Map` and `Set`. */
 import * as assert from "uvu/assert";
 import fc from "fast-check";
-import { HASHED_BYTES_MAX, NameMap, NameSet } from "../../src/base/name-map.ts";
+import { HASHED_BYTES_MAX, NameMap, NameSet } from "../../src/base/collections/name-map.ts";
 import { suite } from "../support/suite.ts";
 
 const NAMES = [0, HASHED_BYTES_MAX, HASHED_BYTES_MAX + 1].flatMap((length) =>

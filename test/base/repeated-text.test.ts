@@ -1,6 +1,6 @@
 /** Checks that reusing decoded strings never changes a result. */
 import * as assert from "uvu/assert";
-import { ByteReader, ByteWriter } from "../../src/base/bytes.ts";
+import { ByteReader, ByteWriter } from "../../src/base/encoding/bytes.ts";
 import { suite } from "../support/suite.ts";
 
 suite("base/repeated-text", (test) => {

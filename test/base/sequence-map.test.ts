@@ -1,7 +1,7 @@
 /** Compares the sequence map with a `Map`. */
 import * as assert from "uvu/assert";
 import fc from "fast-check";
-import { SequenceMap } from "../../src/base/sequence-map.ts";
+import { SequenceMap } from "../../src/base/collections/sequence-map.ts";
 import { suite } from "../support/suite.ts";
 
 suite("base/sequence-map", (test) => {

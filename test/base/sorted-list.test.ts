@@ -1,7 +1,7 @@
 /** Compares the sorted list with an array that is sorted again after each step. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
-import { SortedList } from "../../src/base/sorted-list.ts";
+import { SortedList } from "../../src/base/collections/sorted-list.ts";
 import { suite } from "../support/suite.ts";
 
 interface Ranked {

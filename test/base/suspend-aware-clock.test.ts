@@ -1,6 +1,6 @@
 /** Tests the suspend-aware clock with fake system clocks. */
 import * as assert from "uvu/assert";
-import { SuspendAwareClock } from "../../src/base/suspend-aware-clock.ts";
+import { SuspendAwareClock } from "../../src/base/scheduling/suspend-aware-clock.ts";
 import { suite } from "../support/suite.ts";
 
 /** The clocks of a machine on Linux. */

@@ -1,8 +1,8 @@
 /** The runner of generator-based tasks. */
 import * as assert from "uvu/assert";
 import type { Scheduler } from "../../src/base/ports.ts";
-import type { Task } from "../../src/base/task.ts";
-import { all, nextTick, run, sleep, until, wait } from "../../src/base/task.ts";
+import type { Task } from "../../src/base/scheduling/task.ts";
+import { all, nextTick, run, sleep, until, wait } from "../../src/base/scheduling/task.ts";
 import { suite } from "../support/suite.ts";
 
 function rig() {

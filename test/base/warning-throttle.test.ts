@@ -1,6 +1,6 @@
 /** The interval between repeated warnings. */
 import * as assert from "uvu/assert";
-import { WarningThrottle } from "../../src/base/warning-throttle.ts";
+import { WarningThrottle } from "../../src/base/scheduling/warning-throttle.ts";
 import { suite } from "../support/suite.ts";
 
 suite("base/warning-throttle", (test) => {

@@ -9,7 +9,7 @@ import Redlock4 from "redlock4";
 import Redlock5, { ResourceLockedError } from "redlock5";
 import { OK, type Reply } from "../../src/base/reply.ts";
 import type { Prng } from "../../src/base/prng.ts";
-import { groupOfHashSlot, hashSlot } from "../../src/base/hash-slot.ts";
+import { groupOfHashSlot, hashSlot } from "../../src/base/slots/hash-slot.ts";
 import { changes, keysOf, type Action } from "../sim/history.ts";
 import { EXTEND, UNLOCK } from "../libraries/support.ts";
 import { Application, type RedisClass } from "./application.ts";

@@ -1,7 +1,7 @@
 /** Tests recovery from a lost group: a partial backup and its restore, and `paxlock abandon`. */
 import { join } from "node:path";
 import * as assert from "uvu/assert";
-import { groupOfKey } from "../../src/base/hash-slot.ts";
+import { groupOfKey } from "../../src/base/slots/hash-slot.ts";
 import { textOf } from "../support/moves.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
 import {

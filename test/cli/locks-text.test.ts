@@ -9,7 +9,7 @@ import {
   shown,
   type ShownLock,
 } from "../../src/cli/locks/locks-text.ts";
-import type { LockHolder, LockOptions, LockWaiter } from "../../src/client/replies.ts";
+import type { LockHolder, LockOptions, LockWaiter } from "../../src/client/requests/replies.ts";
 import { suite } from "../support/suite.ts";
 
 const NO_OPTIONS: LockOptions = {

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { RefusedError, UnavailableError } from "../../src/client/errors.ts";
-import { WITHDRAWALS_MAX } from "../../src/client/lock-request.ts";
+import { WITHDRAWALS_MAX } from "../../src/client/acquiring/lock-request.ts";
 import { HeldLock } from "../../src/client/lock.ts";
 import { suite } from "../support/suite.ts";
 import {

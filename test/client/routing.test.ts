@@ -1,7 +1,7 @@
 /** The client prefers the configured addresses that host a key, and never depends on them. */
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
-import { hashSlot } from "../../src/base/hash-slot.ts";
+import { hashSlot } from "../../src/base/slots/hash-slot.ts";
 import { Client } from "../../src/client/client.ts";
 import { BOOTTIME } from "../../src/client/clock.ts";
 import type { AcquireOptions } from "../../src/client/options.ts";

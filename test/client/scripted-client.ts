@@ -1,7 +1,7 @@
 /** The production client without sockets: a function supplies the reply to each command. */
 import { Client } from "../../src/client/client.ts";
 import { BOOTTIME } from "../../src/client/clock.ts";
-import type { RawReply } from "../../src/client/link.ts";
+import type { RawReply } from "../../src/client/connections/link.ts";
 import type { ClientOptions } from "../../src/client/options.ts";
 
 export type Outcome = RawReply | Error;

@@ -5,7 +5,7 @@ import * as assert from "uvu/assert";
 import { BOOTTIME } from "../../src/client/clock.ts";
 import { signalByClock } from "../../src/client/signals.ts";
 import type { LockLostError } from "../../src/client/errors.ts";
-import { Lease } from "../../src/client/lease.ts";
+import { Lease } from "../../src/client/holding/lease.ts";
 import { suite } from "../support/suite.ts";
 import { until } from "../support/until.ts";
 

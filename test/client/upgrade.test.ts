@@ -1,6 +1,6 @@
 /** An upgrade gives a new lease only to the exclusive hold. The suspended shared hold keeps its own. */
 import * as assert from "uvu/assert";
-import type { RawReply } from "../../src/client/link.ts";
+import type { RawReply } from "../../src/client/connections/link.ts";
 import { suite } from "../support/suite.ts";
 import { errorOf, HeldReply, replyError, scriptedClient } from "./scripted-client.ts";
 

@@ -1,7 +1,7 @@
 /** On the Cluster port each node reports only its advertised slots, so that the replies of all masters add up. */
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
-import { hashSlot } from "../../src/base/hash-slot.ts";
+import { hashSlot } from "../../src/base/slots/hash-slot.ts";
 import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { RespClient } from "../support/resp-client.ts";

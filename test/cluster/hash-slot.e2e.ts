@@ -1,7 +1,7 @@
 /** Compares the hash slots of random binary keys with those of a real Redis in cluster mode. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
-import { hashSlot } from "../../src/base/hash-slot.ts";
+import { hashSlot } from "../../src/base/slots/hash-slot.ts";
 import { withRedisServer } from "../support/redis-server.ts";
 import "../support/property-seed.ts";
 import { suite } from "../support/suite.ts";

@@ -1,7 +1,7 @@
 /** Faults that need a node to be behind: stalled links, late checkpoints and an outdated copy of group 0. */
 // runner: slow
 import * as assert from "uvu/assert";
-import { ByteWriter } from "../../src/base/bytes.ts";
+import { ByteWriter } from "../../src/base/encoding/bytes.ts";
 import type { NodeId } from "../../src/base/ids.ts";
 import { isError, OK } from "../../src/base/reply.ts";
 import type { Operation } from "../../src/machine/operation.ts";

@@ -4,7 +4,7 @@ import * as assert from "uvu/assert";
 import { OK } from "../../src/base/reply.ts";
 import { REMOVE_SEVERAL } from "../../src/commands/paxos/paxos-members.ts";
 import { NO_OP } from "../../src/group/no-op.ts";
-import { hostsOf } from "../../src/machine/placement.ts";
+import { hostsOf } from "../../src/machine/cluster/placement.ts";
 import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
 import { suite } from "../support/suite.ts";
 import { ask, assertKeys, balanced, members } from "./balance/balanced-world.ts";

@@ -1,7 +1,7 @@
 /** If one node has less memory than the others, its limit applies to the whole cluster. */
 // runner: slow
 import * as assert from "uvu/assert";
-import { KeySlots } from "../../src/base/key-slots.ts";
+import { KeySlots } from "../../src/base/slots/key-slots.ts";
 import { OK } from "../../src/base/reply.ts";
 import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
 import type { Operation } from "../../src/machine/operation.ts";

@@ -1,7 +1,7 @@
 /** A session and a server for commands to work on, without sockets, clocks or groups. */
 import { createHash } from "node:crypto";
 import { AclLog } from "../../src/commands/access/acl-log.ts";
-import { withoutIdentity } from "../../src/base/cluster-identity.ts";
+import { withoutIdentity } from "../../src/base/identity/cluster-identity.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import type { Plan } from "../../src/commands/plan.ts";
 import { publish } from "../../src/commands/redis/pubsub.ts";
@@ -10,8 +10,8 @@ import type { ServerPort } from "../../src/commands/server-port.ts";
 import type { Session } from "../../src/commands/session.ts";
 import type { SlowEntry } from "../../src/commands/statistics.ts";
 import { planCommand } from "../../src/commands/table.ts";
-import { slotsOfGroup } from "../../src/base/hash-slot.ts";
-import { KeySlots } from "../../src/base/key-slots.ts";
+import { slotsOfGroup } from "../../src/base/slots/hash-slot.ts";
+import { KeySlots } from "../../src/base/slots/key-slots.ts";
 
 export type FakeSession = { -readonly [Field in keyof Session]: Session[Field] };
 

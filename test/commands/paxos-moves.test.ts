@@ -1,8 +1,8 @@
 /** PAXOS.MOVE in clusters with placement, and after a split. */
 import * as assert from "uvu/assert";
-import { KeySlots } from "../../src/base/key-slots.ts";
+import { KeySlots } from "../../src/base/slots/key-slots.ts";
 import { errorReply } from "../../src/base/reply.ts";
-import { decodeMap } from "../../src/machine/cluster-map.ts";
+import { decodeMap } from "../../src/machine/cluster/cluster-map.ts";
 import { suite } from "../support/suite.ts";
 import { fakeServer, fakeSession, plan, replyOf, textOf } from "./fakes.ts";
 

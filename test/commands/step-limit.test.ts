@@ -8,7 +8,7 @@ import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { MachineState } from "../../src/machine/machine-state.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { encodeSeed, firstEntry } from "../../src/machine/split/seed.ts";
-import { setStepLimit } from "../../src/machine/step-limit.ts";
+import { setStepLimit } from "../../src/machine/script/step-limit.ts";
 import { HASHES } from "../../src/server/hashes.ts";
 import { Group } from "../machine/moves/move-rig.ts";
 import { suite } from "../support/suite.ts";

@@ -2,7 +2,7 @@
 // runner: slow
 import * as assert from "uvu/assert";
 import { TENANT_EVALUATED_SCRIPTS_MAX, TENANT_LOADED_SCRIPTS_MAX } from "../../src/base/limits.ts";
-import { MessageBudget } from "../../src/machine/message-budget.ts";
+import { MessageBudget } from "../../src/machine/script/message-budget.ts";
 import { HASHES } from "../../src/server/hashes.ts";
 import { suite } from "../support/suite.ts";
 import { Cluster } from "./tenant-fixture.ts";

@@ -1,8 +1,8 @@
 /**
- * Replaces `base/crc32c.ts` in the fuzzer's build, where every checksum has the same value. Mutated inputs then have
+ * Replaces `base/encoding/crc32c.ts` in the fuzzer's build, where every checksum has the same value. Mutated inputs then have
  * valid checksums, and reach the code behind them.
  */
-import * as real from "../../src/base/crc32c.ts";
+import * as real from "../../src/base/encoding/crc32c.ts";
 
 const FIXED = 0x5a5a5a5a;
 

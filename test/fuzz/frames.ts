@@ -1,7 +1,7 @@
 /** The inputs of the two targets for link frames. */
 import type { AgentFrame, NodeFrame } from "../../src/agent/frames.ts";
 import { HEADER_BYTES, writeFrame } from "../../src/agent/frames.ts";
-import { ByteWriter } from "../../src/base/bytes.ts";
+import { ByteWriter } from "../../src/base/encoding/bytes.ts";
 import { joinParts, splitParts } from "./target.ts";
 
 /** A part that starts with this byte is sent as it is, instead of as the body of a frame. */

@@ -70,7 +70,7 @@ export const PLANTED_BUGS: ReadonlyMap<string, PlantedBug> = new Map<string, Pla
     "log",
     {
       title: "a stored number may be infinite",
-      file: "base/bytes.ts",
+      file: "base/encoding/bytes.ts",
       find: "if (Number.isFinite(value)) return value;",
       replace: "return value;",
       failure: /finite number/,

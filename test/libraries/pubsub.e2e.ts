@@ -9,7 +9,7 @@ import { Cluster, Redis as Ioredis6 } from "ioredis";
 import { Redis as Ioredis5 } from "ioredis5";
 import { createClient, createCluster } from "redis";
 import * as assert from "uvu/assert";
-import { groupOfHashSlot, hashSlot } from "../../src/base/hash-slot.ts";
+import { groupOfHashSlot, hashSlot } from "../../src/base/slots/hash-slot.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlock } from "../support/paxlock-process.ts";
 import type { RespClient } from "../support/resp-client.ts";

@@ -5,7 +5,7 @@ import {
   CHECKPOINT_ROW_BYTES,
   CHECKPOINT_ROWS,
 } from "../../src/base/limits.ts";
-import type { StateRow } from "../../src/machine/state.ts";
+import type { StateRow } from "../../src/machine/checkpoint/state.ts";
 import { suite } from "../support/suite.ts";
 import {
   Disk,

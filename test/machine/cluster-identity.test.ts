@@ -1,8 +1,8 @@
 /** Agents store identities, so their derivation is pinned. */
 import * as assert from "uvu/assert";
-import { replacedEntries } from "../../src/base/roster.ts";
-import { identityOf } from "../../src/machine/cluster-identity.ts";
-import { decodeMap } from "../../src/machine/cluster-map.ts";
+import { replacedEntries } from "../../src/base/identity/roster.ts";
+import { identityOf } from "../../src/machine/cluster/cluster-identity.ts";
+import { decodeMap } from "../../src/machine/cluster/cluster-map.ts";
 import { HASHES } from "../../src/server/hashes.ts";
 import { suite } from "../support/suite.ts";
 

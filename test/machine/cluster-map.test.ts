@@ -1,8 +1,8 @@
 /** Changes of the cluster map that race with each other. */
 import * as assert from "uvu/assert";
-import type { ClusterMap } from "../../src/machine/cluster-map.ts";
-import { changedMap, decodeMap, foundedGroups } from "../../src/machine/cluster-map.ts";
-import { changedPlacement } from "../../src/machine/placement.ts";
+import type { ClusterMap } from "../../src/machine/cluster/cluster-map.ts";
+import { changedMap, decodeMap, foundedGroups } from "../../src/machine/cluster/cluster-map.ts";
+import { changedPlacement } from "../../src/machine/cluster/placement.ts";
 import { suite } from "../support/suite.ts";
 
 /** The number of groups after a second one is created on `nodes` nodes, in a cluster with three replicas. */

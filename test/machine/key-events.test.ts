@@ -2,8 +2,8 @@
 import * as assert from "uvu/assert";
 import { ENTRY_KEY_EVENTS_MAX } from "../../src/base/limits.ts";
 import { Subscriptions } from "../../src/group/subscriptions.ts";
-import { EventMessages } from "../../src/server/event-messages.ts";
-import { PubSub } from "../../src/server/pubsub.ts";
+import { EventMessages } from "../../src/server/messages/event-messages.ts";
+import { PubSub } from "../../src/server/messages/pubsub.ts";
 import { OK } from "../../src/base/reply.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { parseKeyEvents } from "../../src/machine/keyspace/key-events.ts";

@@ -2,7 +2,7 @@
  * Test fixture for the state machine: builders for operations and entries, and a fake script engine. Its
  * scripts are lists of operations, so script behaviour can be tested without Lua.
  */
-import type { ClientIdentity } from "../../src/base/client-identity.ts";
+import type { ClientIdentity } from "../../src/base/identity/client-identity.ts";
 import { errorReply } from "../../src/base/reply.ts";
 import type { ErrorReply, Reply } from "../../src/base/reply.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
@@ -26,7 +26,7 @@ import type {
 import { isWrite } from "../../src/machine/operations/table.ts";
 import type { LockKeyOperation } from "../../src/machine/locks/lock-operation.ts";
 import type { MachineCommands, ScriptEngine } from "../../src/machine/script/port.ts";
-import type { Checkpoint, MachineMeta, StateRow } from "../../src/machine/state.ts";
+import type { Checkpoint, MachineMeta, StateRow } from "../../src/machine/checkpoint/state.ts";
 import { HASHES } from "../../src/server/hashes.ts";
 
 /** One command of a test script. */

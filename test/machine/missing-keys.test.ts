@@ -1,6 +1,6 @@
 /** WATCH notices a key that came and went, and rarely aborts for another reason. */
 import * as assert from "uvu/assert";
-import { keySlot, KeySlots } from "../../src/base/key-slots.ts";
+import { keySlot, KeySlots } from "../../src/base/slots/key-slots.ts";
 import {
   DELETIONS_KEPT_MAX,
   FLUSH_DELETIONS_MAX,

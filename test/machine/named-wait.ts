@@ -1,5 +1,5 @@
 /** A command of an agent's stream that may wait. Attempt N comes from node N. */
-import type { CommandName, EndedStream } from "../../src/base/command-name.ts";
+import type { CommandName, EndedStream } from "../../src/base/identity/command-name.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import type { Asker, LockAcquireOperation } from "../../src/machine/locks/lock-operation.ts";
 import { streamSessionId } from "../../src/machine/locks/stream-session.ts";

@@ -1,12 +1,12 @@
 /** Lock requests and blocking pops that continue on another node. In these tests, attempt N comes from node N. */
 import * as assert from "uvu/assert";
-import { keySlot, KeySlots } from "../../src/base/key-slots.ts";
+import { keySlot, KeySlots } from "../../src/base/slots/key-slots.ts";
 import { RECEIPT_KEPT_MS, RECEIPT_WAIT_REPLY_BYTES_MAX } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { errorReply } from "../../src/base/reply.ts";
 import * as errors from "../../src/machine/error-replies.ts";
 import { UNDO } from "../../src/machine/receipts/named-waits.ts";
-import { isMoved, QUEUED } from "../../src/machine/results.ts";
+import { isMoved, QUEUED } from "../../src/machine/replies/results.ts";
 import { suite } from "../support/suite.ts";
 import { askingAll, releasing, stateOf } from "./locks/lock-rig.ts";
 import { Disk, increment } from "./machine-fixture.ts";

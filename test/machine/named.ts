@@ -1,6 +1,6 @@
 /** Names for commands of agents, and a way to apply named operations. */
-import type { CommandName } from "../../src/base/command-name.ts";
-import type { KeySlots } from "../../src/base/key-slots.ts";
+import type { CommandName } from "../../src/base/identity/command-name.ts";
+import type { KeySlots } from "../../src/base/slots/key-slots.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { decodeEntry, encodeEntry } from "../../src/wire/entry-codec.ts";

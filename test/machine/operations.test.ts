@@ -1,7 +1,7 @@
 /** What the operation table derives from a definition. `wire/entry-codec.test.ts` covers the encoding. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
-import { ByteReader, ByteWriter } from "../../src/base/bytes.ts";
+import { ByteReader, ByteWriter } from "../../src/base/encoding/bytes.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../src/base/limits.ts";
 import { acquireOperation } from "../../src/machine/locks/lock-operation.ts";
 import type { Operation, OperationOf } from "../../src/machine/operation.ts";

@@ -6,7 +6,7 @@ import { isError, OK } from "../../src/base/reply.ts";
 import { HELD_ELSEWHERE, STATE_TOO_LARGE, WRONG_TYPE } from "../../src/machine/error-replies.ts";
 import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
 import type { LockAcquireOperation } from "../../src/machine/locks/lock-operation.ts";
-import { QUEUED } from "../../src/machine/results.ts";
+import { QUEUED } from "../../src/machine/replies/results.ts";
 import { redlockDatabase } from "../../src/server/server.ts";
 import { newEngine, shaOf } from "../script/script-fixture.ts";
 import { suite } from "../support/suite.ts";

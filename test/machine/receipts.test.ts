@@ -1,7 +1,7 @@
 /** Named writes in the state machine: receipts, horizons, order and slot moves. */
 import * as assert from "uvu/assert";
-import type { CommandName } from "../../src/base/command-name.ts";
-import { keySlot, KeySlots } from "../../src/base/key-slots.ts";
+import type { CommandName } from "../../src/base/identity/command-name.ts";
+import { keySlot, KeySlots } from "../../src/base/slots/key-slots.ts";
 import {
   RECEIPT_HORIZONS_BYTES_MAX,
   RECEIPT_KEPT_MS,
@@ -12,7 +12,7 @@ import type { Reply } from "../../src/base/reply.ts";
 import { errorReply, NIL_ARRAY, OK } from "../../src/base/reply.ts";
 import * as errors from "../../src/machine/error-replies.ts";
 import type { Operation } from "../../src/machine/operation.ts";
-import { isMoved } from "../../src/machine/results.ts";
+import { isMoved } from "../../src/machine/replies/results.ts";
 import type { ScriptEngine } from "../../src/machine/script/port.ts";
 import { acquire, acquireAll } from "../replica/lock-world.ts";
 import { suite } from "../support/suite.ts";

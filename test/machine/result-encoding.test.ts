@@ -7,8 +7,14 @@ import * as adminErrors from "../../src/admin/errors.ts";
 import * as groupErrors from "../../src/group/error-replies.ts";
 import { isUnknown, mayHaveFailed } from "../../src/group/reply-outcome.ts";
 import * as machineErrors from "../../src/machine/error-replies.ts";
-import { escapeScriptReply } from "../../src/machine/result-encoding.ts";
-import { EVERY_SLOT, isMoved, isQueued, QUEUED, scriptNeeds } from "../../src/machine/results.ts";
+import { escapeScriptReply } from "../../src/machine/replies/result-encoding.ts";
+import {
+  EVERY_SLOT,
+  isMoved,
+  isQueued,
+  QUEUED,
+  scriptNeeds,
+} from "../../src/machine/replies/results.ts";
 import { decodeReply, encodeReply } from "../../src/wire/reply-codec.ts";
 import { suite } from "../support/suite.ts";
 

@@ -1,7 +1,7 @@
 /** Compares the row list with a sorted array, and the key map with a `Map`. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
-import { KeyMap, seedKeyMaps } from "../../src/base/key-map.ts";
+import { KeyMap, seedKeyMaps } from "../../src/base/collections/key-map.ts";
 import { RowList } from "../../src/machine/keyspace/row-list.ts";
 import { suite } from "../support/suite.ts";
 

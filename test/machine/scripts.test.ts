@@ -11,7 +11,7 @@ import type { Reply } from "../../src/base/reply.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
 import { SCRIPT_BODY_NEEDED } from "../../src/machine/error-replies.ts";
 import type { EvalOperation, Operation } from "../../src/machine/operation.ts";
-import { neededSlot } from "../../src/machine/results.ts";
+import { neededSlot } from "../../src/machine/replies/results.ts";
 import type { DirectCommands, ScriptEngine } from "../../src/machine/script/port.ts";
 import { suite } from "../support/suite.ts";
 import {
@@ -33,7 +33,7 @@ import {
   shaOf,
 } from "./machine-fixture.ts";
 import { RandomOperations } from "./random-operations.ts";
-import { keySlot } from "../../src/base/key-slots.ts";
+import { keySlot } from "../../src/base/slots/key-slots.ts";
 
 const READ_ONLY = errorReply("ERR Write commands are not allowed from read-only scripts.");
 

@@ -1,7 +1,7 @@
 /** The key counts by hash slot follow every change of a database, including changes that are rolled back. */
 import * as fc from "fast-check";
 import * as assert from "uvu/assert";
-import { isInRange } from "../../src/base/hash-slot.ts";
+import { isInRange } from "../../src/base/slots/hash-slot.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import { SlotCounts } from "../../src/machine/keyspace/slot-counts.ts";
 import { CommandRig } from "../commands/command-rig.ts";

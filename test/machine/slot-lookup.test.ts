@@ -1,7 +1,7 @@
 /** The shortcuts by which a group finds the slot of an operation and the rows of a slot. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
-import { hashSlot } from "../../src/base/hash-slot.ts";
+import { hashSlot } from "../../src/base/slots/hash-slot.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { KeyedRows } from "../../src/machine/keyspace/keyed-rows.ts";
 import { needsGuard, slotsOf, soleSlotOf } from "../../src/machine/operations/table.ts";

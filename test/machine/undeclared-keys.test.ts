@@ -1,6 +1,6 @@
 /** [S4] The keys that a script does not declare keep their order when an agent resends its commands. */
 import * as assert from "uvu/assert";
-import { keySlot, KeySlots } from "../../src/base/key-slots.ts";
+import { keySlot, KeySlots } from "../../src/base/slots/key-slots.ts";
 import { OVERTAKEN } from "../../src/machine/error-replies.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
 import type { Operation } from "../../src/machine/operation.ts";

@@ -4,7 +4,7 @@
  */
 // runner: slow
 import * as assert from "uvu/assert";
-import { Heap, NOT_IN_HEAP } from "../../src/base/heap.ts";
+import { Heap, NOT_IN_HEAP } from "../../src/base/collections/heap.ts";
 import { Prng } from "../../src/base/prng.ts";
 import type { SendEffect } from "../../src/paxos/effects.ts";
 import { PaxosGroup } from "../../src/paxos/group.ts";

@@ -8,7 +8,7 @@
  * `Tamper` is the hook for planted bugs. It alters the inputs and outputs of a correct core, to imitate a bug
  * in the core or its caller.
  */
-import { Heap, NOT_IN_HEAP } from "../../src/base/heap.ts";
+import { Heap, NOT_IN_HEAP } from "../../src/base/collections/heap.ts";
 import { Prng } from "../../src/base/prng.ts";
 import type { CommitEffect, Effect } from "../../src/paxos/effects.ts";
 import { PaxosGroup } from "../../src/paxos/group.ts";

@@ -22,7 +22,7 @@ import type {
   Transport,
 } from "../../src/base/ports.ts";
 import { NODE_STATE_BYTES_MAX } from "../../src/base/limits.ts";
-import type { Lineage } from "../../src/base/lineage.ts";
+import type { Lineage } from "../../src/base/identity/lineage.ts";
 import { Prng } from "../../src/base/prng.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";

@@ -1,6 +1,6 @@
 /** Three replicas: leader election, forwarding, the timing of replies, and exactly-once execution. */
 import * as assert from "uvu/assert";
-import { ByteWriter } from "../../src/base/bytes.ts";
+import { ByteWriter } from "../../src/base/encoding/bytes.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { preferredLeader } from "../../src/cluster/leaders/leadership-policy.ts";

@@ -1,6 +1,6 @@
 /** The requests that a node forwards in one turn share a message, and so do their replies. */
 import * as assert from "uvu/assert";
-import { ByteWriter } from "../../src/base/bytes.ts";
+import { ByteWriter } from "../../src/base/encoding/bytes.ts";
 import { FORWARD_BATCH_REQUESTS_MAX, FORWARDED_OPERATIONS_MAX } from "../../src/base/limits.ts";
 import { NO_LEADER_IN_TIME, TOO_MANY_IN_FLIGHT } from "../../src/group/error-replies.ts";
 import { encodePeerBody } from "../../src/wire/peer-codec.ts";

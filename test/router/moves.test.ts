@@ -1,7 +1,7 @@
 /** Slots that move between the groups of several replicas, and the requests that follow them. */
 // runner: slow
 import * as assert from "uvu/assert";
-import { keySlot, KeySlots } from "../../src/base/key-slots.ts";
+import { keySlot, KeySlots } from "../../src/base/slots/key-slots.ts";
 import { PACKET_ROWS } from "../../src/base/limits.ts";
 import { OK } from "../../src/base/reply.ts";
 import { NO_OP } from "../../src/group/no-op.ts";
@@ -19,7 +19,7 @@ import { Answer } from "../replica/world.ts";
 import type { TestNode } from "../replica/cluster-world.ts";
 import { present } from "../../src/base/assert.ts";
 import type { Reply } from "../../src/base/reply.ts";
-import type { MapChange } from "../../src/machine/cluster-map.ts";
+import type { MapChange } from "../../src/machine/cluster/cluster-map.ts";
 import type {
   LockAcquireAllOperation,
   LockAcquireOperation,

@@ -1,7 +1,7 @@
 /** Commands that an agent sends through several nodes of an in-process cluster. */
 // runner: slow
 import * as assert from "uvu/assert";
-import type { CommandName } from "../../src/base/command-name.ts";
+import type { CommandName } from "../../src/base/identity/command-name.ts";
 import { RECEIPT_KEPT_MS } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { OK } from "../../src/base/reply.ts";

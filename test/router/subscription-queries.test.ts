@@ -4,7 +4,7 @@ import { SUBSCRIPTION_QUERIES_BYTES_MAX } from "../../src/base/limits.ts";
 import { suite } from "../support/suite.ts";
 import { encodePeerBody } from "../../src/wire/peer-codec.ts";
 import type { PeerMessage } from "../../src/wire/peer-messages.ts";
-import { ByteWriter } from "../../src/base/bytes.ts";
+import { ByteWriter } from "../../src/base/encoding/bytes.ts";
 import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
 import { Answer } from "../replica/world.ts";
 

@@ -5,8 +5,8 @@ import {
   BACKLOG_WARNING_MS,
   YIELD_ITERATIONS_MAX,
   YIELD_MS_MAX,
-} from "../../src/server/accept-backlog.ts";
-import { Intake, INTAKE_COMMANDS_MAX } from "../../src/server/intake.ts";
+} from "../../src/server/admission/accept-backlog.ts";
+import { Intake, INTAKE_COMMANDS_MAX } from "../../src/server/admission/intake.ts";
 import { suite } from "../support/suite.ts";
 
 /** An event loop with one client, which counts its turns. */

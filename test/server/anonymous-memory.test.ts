@@ -2,7 +2,7 @@
 // runner: slow (starts simulated clusters)
 import * as assert from "uvu/assert";
 import type { AgentFrame, ReportFrame } from "../../src/agent/frames.ts";
-import { ByteWriter } from "../../src/base/bytes.ts";
+import { ByteWriter } from "../../src/base/encoding/bytes.ts";
 import { ANONYMOUS_CLIENT_HEAP_BYTES, ANONYMOUS_HEAP_PARTS } from "../../src/base/limits.ts";
 import { TestClient } from "../agent/test-client.ts";
 import { OPEN, TestLink, TestNode } from "../agent/test-node.ts";

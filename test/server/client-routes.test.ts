@@ -1,17 +1,17 @@
 /** The slot table of the Cluster port, MOVED replies and LOCK.ROUTES. */
 import * as assert from "uvu/assert";
-import { HASH_SLOTS } from "../../src/base/hash-slot.ts";
+import { HASH_SLOTS } from "../../src/base/slots/hash-slot.ts";
 import type { NodeId } from "../../src/base/ids.ts";
-import { KeySlots, namespaceOf } from "../../src/base/key-slots.ts";
+import { KeySlots, namespaceOf } from "../../src/base/slots/key-slots.ts";
 import { FIRST_TENANT_DATABASE } from "../../src/base/limits.ts";
-import { NameMap } from "../../src/base/name-map.ts";
+import { NameMap } from "../../src/base/collections/name-map.ts";
 import type { MapReply, Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";
 import type { Session } from "../../src/commands/session.ts";
 import { planCommand } from "../../src/commands/table.ts";
-import { ClientRoutes } from "../../src/server/client-routes.ts";
-import type { GroupRoute } from "../../src/server/slot-table.ts";
-import { slotTable } from "../../src/server/slot-table.ts";
+import { ClientRoutes } from "../../src/server/discovery/client-routes.ts";
+import type { GroupRoute } from "../../src/server/discovery/slot-table.ts";
+import { slotTable } from "../../src/server/discovery/slot-table.ts";
 import { edit, placedWorld } from "../cluster/placement/placed-world.ts";
 import { fakeServer, fakeSession, words } from "../commands/fakes.ts";
 import { ClusterWorld } from "../replica/cluster-world.ts";

@@ -2,7 +2,7 @@
 // runner: slow (starts simulated clusters)
 import * as assert from "uvu/assert";
 import { BugError, present } from "../../src/base/assert.ts";
-import { ByteWriter } from "../../src/base/bytes.ts";
+import { ByteWriter } from "../../src/base/encoding/bytes.ts";
 import { HEAP_REPLY_BYTES_MAX } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import type { Plan } from "../../src/commands/plan.ts";
@@ -11,7 +11,7 @@ import { REPLY_FAILED } from "../../src/group/error-replies.ts";
 import { RequestDecoder } from "../../src/resp/decoder.ts";
 import { ReplyWriter } from "../../src/resp/encoder.ts";
 import { INTERNAL_ERROR } from "../../src/server/error-replies.ts";
-import { LocalClient } from "../../src/server/local-client.ts";
+import { LocalClient } from "../../src/server/connections/local-client.ts";
 import { TestClient } from "../agent/test-client.ts";
 import type { TestLink } from "../agent/test-node.ts";
 import { TestNode } from "../agent/test-node.ts";

@@ -9,7 +9,7 @@ import type { Clock } from "../../src/base/ports.ts";
 import { loadConfiguration } from "../../src/config/load.ts";
 import { Settings } from "../../src/config/settings.ts";
 import type { RoutedSink } from "../../src/router/lane.ts";
-import type { Connection } from "../../src/server/connection.ts";
+import type { Connection } from "../../src/server/connections/connection.ts";
 import { Dispatcher } from "../../src/server/dispatcher.ts";
 import { Server } from "../../src/server/server.ts";
 import { fakeServer } from "../commands/fakes.ts";

@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import { loadConfiguration } from "../../src/config/load.ts";
 import { Settings } from "../../src/config/settings.ts";
 import { systemClock, systemScheduler } from "../../src/node/clock.ts";
-import { LocalClient } from "../../src/server/local-client.ts";
+import { LocalClient } from "../../src/server/connections/local-client.ts";
 import { Server } from "../../src/server/server.ts";
 import { suite } from "../support/suite.ts";
 

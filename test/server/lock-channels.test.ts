@@ -3,9 +3,13 @@ import fc from "fast-check";
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import type { LockEvent } from "../../src/machine/events.ts";
-import { LockChannels, lockMessage, mayMatchLocks } from "../../src/server/lock-channels.ts";
-import type { Frame, Subscriber } from "../../src/server/subscriber.ts";
-import { PubSub } from "../../src/server/pubsub.ts";
+import {
+  LockChannels,
+  lockMessage,
+  mayMatchLocks,
+} from "../../src/server/messages/lock-channels.ts";
+import type { Frame, Subscriber } from "../../src/server/messages/subscriber.ts";
+import { PubSub } from "../../src/server/messages/pubsub.ts";
 import { suite } from "../support/suite.ts";
 import { lockEvent } from "../support/events.ts";
 import { Subscriptions } from "../../src/group/subscriptions.ts";

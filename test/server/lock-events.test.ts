@@ -5,7 +5,7 @@ import type { LockEvent, LockEventKind } from "../../src/machine/events.ts";
 import { LockSession } from "../../src/router/lock-session.ts";
 import type { LockConnection } from "../../src/server/locks/lock-connection.ts";
 import { LockPushes } from "../../src/server/locks/lock-pushes.ts";
-import type { Frame } from "../../src/server/subscriber.ts";
+import type { Frame } from "../../src/server/messages/subscriber.ts";
 import { suite } from "../support/suite.ts";
 import { lockEvent } from "../support/events.ts";
 import { Subscriptions } from "../../src/group/subscriptions.ts";

@@ -3,9 +3,9 @@ import * as assert from "uvu/assert";
 import { SENTINEL_NAME_BYTES_MAX, SENTINEL_NAMES_MAX } from "../../src/base/limits.ts";
 import type { ListenerKind } from "../../src/commands/session.ts";
 import { isTenantDatabase } from "../../src/machine/namespace.ts";
-import { announceSwitch, MasterNames } from "../../src/server/master-names.ts";
-import type { Frame } from "../../src/server/subscriber.ts";
-import { PubSub } from "../../src/server/pubsub.ts";
+import { announceSwitch, MasterNames } from "../../src/server/discovery/master-names.ts";
+import type { Frame } from "../../src/server/messages/subscriber.ts";
+import { PubSub } from "../../src/server/messages/pubsub.ts";
 import { suite } from "../support/suite.ts";
 
 const TENANT = Array.from({ length: 2_000 }, (_, db) => db).find(isTenantDatabase) ?? 0;

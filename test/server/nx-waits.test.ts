@@ -1,9 +1,9 @@
 /** SET NX with a long `--nx-wait`. */
 import * as assert from "uvu/assert";
 import { NO_GROUP } from "../../src/router/routes.ts";
-import type { Connection } from "../../src/server/connection.ts";
+import type { Connection } from "../../src/server/connections/connection.ts";
 import { NxWaits } from "../../src/server/locks/nx-waits.ts";
-import type { PendingReply } from "../../src/server/reply-queue.ts";
+import type { PendingReply } from "../../src/server/connections/reply-queue.ts";
 import { fakeServer, fakeSession } from "../commands/fakes.ts";
 import { ClusterWorld } from "../replica/cluster-world.ts";
 import { waitersOf } from "../replica/lock-world.ts";

@@ -4,7 +4,7 @@ import type { AddressInfo, Socket } from "node:net";
 import { connect } from "node:net";
 import { connect as connectTls, createServer } from "node:tls";
 import * as assert from "uvu/assert";
-import { limitHandshakes } from "../../src/server/pending-handshakes.ts";
+import { limitHandshakes } from "../../src/server/admission/pending-handshakes.ts";
 import { contents } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";

@@ -6,8 +6,8 @@ import { PATTERNS_MAX, SUBSCRIPTIONS_BYTES_MAX } from "../../src/base/limits.ts"
 import type { Reply } from "../../src/base/reply.ts";
 import type { SubscriptionPlan } from "../../src/commands/plan.ts";
 import { matchesChannel } from "../../src/commands/redis/pubsub.ts";
-import type { Frame, Subscriber } from "../../src/server/subscriber.ts";
-import { PubSub } from "../../src/server/pubsub.ts";
+import type { Frame, Subscriber } from "../../src/server/messages/subscriber.ts";
+import { PubSub } from "../../src/server/messages/pubsub.ts";
 import { suite } from "../support/suite.ts";
 
 class Listener implements Subscriber {

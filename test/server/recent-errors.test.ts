@@ -2,7 +2,7 @@
 import * as assert from "uvu/assert";
 import { unknownCommand } from "../../src/commands/error-replies.ts";
 import { NOT_AN_INTEGER } from "../../src/machine/error-replies.ts";
-import { RecentErrors } from "../../src/server/recent-errors.ts";
+import { RecentErrors } from "../../src/server/diagnostics/recent-errors.ts";
 import { suite } from "../support/suite.ts";
 
 suite("server/recent-errors", (test) => {

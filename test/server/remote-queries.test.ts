@@ -7,11 +7,11 @@ import { runQuery } from "../../src/group/queries.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { Lane } from "../../src/router/lane.ts";
 import { Scripts } from "../../src/router/scripts.ts";
-import type { Connection } from "../../src/server/connection.ts";
+import type { Connection } from "../../src/server/connections/connection.ts";
 import { Dispatcher } from "../../src/server/dispatcher.ts";
 import { GROUP_UNREACHABLE } from "../../src/server/error-replies.ts";
-import { slotsPort } from "../../src/server/slots-port.ts";
-import { Counters } from "../../src/server/statistics.ts";
+import { slotsPort } from "../../src/server/discovery/slots-port.ts";
+import { Counters } from "../../src/server/diagnostics/statistics.ts";
 import { fakeServer, fakeSession, words } from "../commands/fakes.ts";
 import { suite } from "../support/suite.ts";
 

@@ -3,10 +3,10 @@ import * as assert from "uvu/assert";
 import { BugError } from "../../src/base/assert.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import type { ServerPort } from "../../src/commands/server-port.ts";
-import type { Connection } from "../../src/server/connection.ts";
+import type { Connection } from "../../src/server/connections/connection.ts";
 import { Dispatcher } from "../../src/server/dispatcher.ts";
-import { fatalOnFailure } from "../../src/server/request-failure.ts";
-import { Counters } from "../../src/server/statistics.ts";
+import { fatalOnFailure } from "../../src/server/connections/request-failure.ts";
+import { Counters } from "../../src/server/diagnostics/statistics.ts";
 import { fakeServer, fakeSession, textOf, words } from "../commands/fakes.ts";
 import { suite } from "../support/suite.ts";
 

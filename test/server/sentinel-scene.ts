@@ -7,7 +7,7 @@ import { isCutOff, isReady } from "../../src/commands/readiness.ts";
 import type { ServerPort } from "../../src/commands/server-port.ts";
 import type { GroupStatistics } from "../../src/commands/statistics.ts";
 import type { NodeCore } from "../../src/core/node-core.ts";
-import { ClientNodes } from "../../src/server/client-nodes.ts";
+import { ClientNodes } from "../../src/server/discovery/client-nodes.ts";
 import { ClusterWorld, type ClusterOptions } from "../replica/cluster-world.ts";
 import type { SentinelPort } from "../sim/checkers/sentinel.ts";
 

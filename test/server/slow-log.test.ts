@@ -1,6 +1,6 @@
 /** Unit tests of the slow log: it keeps the newest entries, truncates them and redacts secrets. */
 import * as assert from "uvu/assert";
-import { SlowLog } from "../../src/server/slow-log.ts";
+import { SlowLog } from "../../src/server/diagnostics/slow-log.ts";
 import { suite } from "../support/suite.ts";
 
 function offer(log: SlowLog, args: readonly string[], microseconds = 1_000): void {

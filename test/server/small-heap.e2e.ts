@@ -4,7 +4,7 @@ import type { Socket } from "node:net";
 import { connect } from "node:net";
 import * as assert from "uvu/assert";
 import { LATEST_REVISION, LINK_REQUEST, writeFrame } from "../../src/agent/frames.ts";
-import { ByteWriter } from "../../src/base/bytes.ts";
+import { ByteWriter } from "../../src/base/encoding/bytes.ts";
 import { memoryLimits } from "../../src/node/memory.ts";
 import { OPEN } from "../agent/test-node.ts";
 import { withPaxlock } from "../support/paxlock-process.ts";

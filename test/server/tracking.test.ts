@@ -8,9 +8,9 @@ import { nameIn } from "../../src/machine/namespace.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
 import type { TrackingOptions } from "../../src/commands/session.ts";
-import type { Frame } from "../../src/server/subscriber.ts";
-import type { TrackedCommand, Tracker, TrackingClient } from "../../src/server/tracker.ts";
-import { Tracking } from "../../src/server/tracking.ts";
+import type { Frame } from "../../src/server/messages/subscriber.ts";
+import type { TrackedCommand, Tracker, TrackingClient } from "../../src/server/messages/tracker.ts";
+import { Tracking } from "../../src/server/messages/tracking.ts";
 import { suite } from "../support/suite.ts";
 import { Subscriptions } from "../../src/group/subscriptions.ts";
 

@@ -1,6 +1,6 @@
 /** Tests which users `UserWatch` reports as changed. */
 import * as assert from "uvu/assert";
-import { UserWatch } from "../../src/server/user-watch.ts";
+import { UserWatch } from "../../src/server/connections/user-watch.ts";
 import { suite } from "../support/suite.ts";
 
 type Users = Record<string, Record<string, string>>;

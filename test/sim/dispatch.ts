@@ -4,12 +4,12 @@ import type { EveryGroupPlan, GroupPlan, Plan } from "../../src/commands/plan.ts
 import type { LockListOperation } from "../../src/machine/locks/lock-operation.ts";
 import type { Operation, ScanOperation } from "../../src/machine/operation.ts";
 import { isWrite } from "../../src/machine/operations/table.ts";
-import { isMoved } from "../../src/machine/results.ts";
+import { isMoved } from "../../src/machine/replies/results.ts";
 import type { NodeCore } from "../../src/core/node-core.ts";
 import type { RoutedSink } from "../../src/router/lane.ts";
 import { NO_GROUP } from "../../src/router/routes.ts";
 import { sendToAll, sendToGroup } from "../../src/server/group-plans.ts";
-import { slotsPort } from "../../src/server/slots-port.ts";
+import { slotsPort } from "../../src/server/discovery/slots-port.ts";
 
 /** One step of SCAN or LOCK.LIST: its plan depends on the node that is asked. */
 interface PageAsk {

@@ -4,7 +4,7 @@
  * Time is a whole number of microseconds since the run began. It jumps from event to event, so idle time
  * costs nothing. Events with the same time run one after another, in the order they were scheduled.
  */
-import { Heap, NOT_IN_HEAP } from "../../src/base/heap.ts";
+import { Heap, NOT_IN_HEAP } from "../../src/base/collections/heap.ts";
 
 /** A scheduled event. */
 export interface Event {

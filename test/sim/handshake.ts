@@ -3,7 +3,7 @@
  * identities and the disk that a `PeerTransport` would.
  */
 import type { NodeId } from "../../src/base/ids.ts";
-import type { Lineage } from "../../src/base/lineage.ts";
+import type { Lineage } from "../../src/base/identity/lineage.ts";
 import { PeerAdmission } from "../../src/transport/admission.ts";
 import type { Identity, Refusal } from "../../src/transport/handshake.ts";
 import { splitRoleOf } from "../../src/transport/handshake.ts";

@@ -14,7 +14,7 @@ import type {
   LockAcquireOperation,
 } from "../../src/machine/locks/lock-operation.ts";
 import type { Operation } from "../../src/machine/operation.ts";
-import { QUEUED } from "../../src/machine/results.ts";
+import { QUEUED } from "../../src/machine/replies/results.ts";
 import type { Checker, MachineView, Step } from "./checkers/checker.ts";
 import { feed, Violation } from "./checkers/checker.ts";
 import { LockAnswers } from "./checkers/lock-answers.ts";

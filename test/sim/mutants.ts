@@ -110,7 +110,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "a stopping node announces its stop while it owes replies",
-    file: "server/evacuation.ts",
+    file: "server/connections/evacuation.ts",
     find: "if (isInUse) this.#closing.add(connection);",
     replace: "",
     flags: CLIENTS,
@@ -127,14 +127,14 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "the client lets a late renewal shorten a lease",
-    file: "client/renewal.ts",
+    file: "client/holding/renewal.ts",
     find: "acquisition.command([key], args);",
     replace: "args;",
     scenario: { file: "client/connections.test.ts", title: "renewals carry increasing numbers" },
   },
   {
     title: "the client completes an upgrade after a break",
-    file: "client/mode-changes.ts",
+    file: "client/holding/mode-changes.ts",
     find: "        await verify();\n        startLease();",
     replace: "        startLease();",
     known: "mutant-3",
@@ -143,7 +143,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "the client's cleanup frees a newer hold of the same owner",
-    file: "client/owner-ledger.ts",
+    file: "client/acquiring/owner-ledger.ts",
     find: "while (ids.some((id) => this.#cleanups.has(id))) {",
     replace: "while (false) {",
     known: "mutant-164",
@@ -152,7 +152,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "the client renews a lock beyond its maximum hold",
-    file: "client/lease.ts",
+    file: "client/holding/lease.ts",
     find: "clock.nowMs() + options.maxHoldMs;",
     replace: "Infinity;",
     known: "mutant-6",
@@ -160,7 +160,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "the client misses the break of a bound lock without a lease",
-    file: "client/session-keeper.ts",
+    file: "client/holding/session-keeper.ts",
     find: '    if (replies.some((reply) => reply !== 1)) this.#lose("not-holder");\n',
     replace: "",
     known: "mutant-11",
@@ -169,7 +169,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "the client keeps waiting on a dropped connection",
-    file: "client/queue-check.ts",
+    file: "client/acquiring/queue-check.ts",
     find: "    void this.#run(key, checked);\n",
     replace: "",
     known: "mutant-32",
@@ -178,7 +178,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "the client discards a slow reply",
-    file: "client/attempts.ts",
+    file: "client/requests/attempts.ts",
     find: "void this.#awaitOverdue(result);",
     replace: "abandon(attempt);",
     known: "mutant-32",
@@ -187,7 +187,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "the client discards a slow handshake",
-    file: "client/dialer.ts",
+    file: "client/connections/dialer.ts",
     find: "void this.#late.add(endpoint, opening);",
     replace: "stop.abort();",
     known: "mutant-32",
@@ -196,7 +196,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "the client retries on a dropped connection",
-    file: "client/attempts.ts",
+    file: "client/requests/attempts.ts",
     find: "      this.#connections.retire(connection);\n",
     replace: "",
     known: "mutant-12",
@@ -205,7 +205,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "the client trusts an idle connection in its pool",
-    file: "client/wait-line.ts",
+    file: "client/requests/wait-line.ts",
     find: "if (idleMs > this.timeoutMs)",
     replace: "if (false)",
     known: "mutant-32",
@@ -609,7 +609,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "a script that a limit rejects keeps its earlier writes",
-    file: "machine/running-script.ts",
+    file: "machine/script/running-script.ts",
     find: "if (isLimitError(reply)) this.limitError ??= reply;",
     replace: "if (isLimitError(reply)) this.limitError ??= null;",
     // The simulated tenant meets only LEASE, which is checked when the script ends.
@@ -652,7 +652,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "a restart forgets what tenants owe",
-    file: "machine/checkpoints.ts",
+    file: "machine/checkpoint/checkpoints.ts",
     find: "tenantWork.restore(meta.tenantDebts ?? []);",
     replace: "tenantWork.restore([]);",
     flags: ["--tenant", "--faults=crash"],
@@ -908,7 +908,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "the floor of a window is not looked at",
     seed: "b",
-    file: "machine/reply-window.ts",
+    file: "machine/replies/reply-window.ts",
     find: "} else if (boot < window.boot || sequence < window.floor) {",
     replace: "} else if (boot < window.boot) {",
     runs: 400,
@@ -917,7 +917,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "the reply window is left out of checkpoints and snapshots",
-    file: "machine/checkpoints.ts",
+    file: "machine/checkpoint/checkpoints.ts",
     find: "for (const window of replyWindows.takeChanged()) changed.push(window);",
     replace: "replyWindows.takeChanged();",
     known: "mutant-2",
@@ -1452,7 +1452,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "a group lets a confined script touch any of its keys",
-    file: "machine/running-script.ts",
+    file: "machine/script/running-script.ts",
     find: "if (isAllowed && ownership.owns(this.#db, key)) {",
     replace: "if (ownership.owns(this.#db, key)) {",
     flags: SCRIPTS,
@@ -1914,7 +1914,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "a restarted replica forgets its horizons [S1]",
-    file: "machine/checkpoints.ts",
+    file: "machine/checkpoint/checkpoints.ts",
     find: "keyspace.receipts.horizons.restored();",
     replace: "",
     flags: RESENDS,

@@ -14,7 +14,7 @@ import type { BuiltEvents } from "./checkers/checker.ts";
 import type { LockOutcome } from "../support/events.ts";
 import { Machine } from "../../src/machine/machine.ts";
 import type { Operation } from "../../src/machine/operation.ts";
-import { isMoved } from "../../src/machine/results.ts";
+import { isMoved } from "../../src/machine/replies/results.ts";
 import type { Effect } from "../../src/paxos/effects.ts";
 import type { PaxosGroup } from "../../src/paxos/group.ts";
 import { NO_OP } from "../../src/group/no-op.ts";

@@ -2,13 +2,13 @@
  * An operator who constantly moves slots. It moves active keys and slot ranges, moves them back, cancels
  * moves, creates groups, spreads slots over them and closes them. A rejected or lost request is not retried.
  */
-import { HASH_SLOTS } from "../../src/base/hash-slot.ts";
+import { HASH_SLOTS } from "../../src/base/slots/hash-slot.ts";
 import type { GroupId } from "../../src/base/ids.ts";
-import { keySlot, KeySlots } from "../../src/base/key-slots.ts";
+import { keySlot, KeySlots } from "../../src/base/slots/key-slots.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import { isError } from "../../src/base/reply.ts";
-import type { ClusterMap, MapChange, MoveRequest } from "../../src/machine/cluster-map.ts";
-import { foundedGroups, openMoves } from "../../src/machine/cluster-map.ts";
+import type { ClusterMap, MapChange, MoveRequest } from "../../src/machine/cluster/cluster-map.ts";
+import { foundedGroups, openMoves } from "../../src/machine/cluster/cluster-map.ts";
 import { changeMapOperation } from "../../src/machine/moves/map-operations.ts";
 import type { Routes } from "../../src/router/routes.ts";
 import { NO_GROUP } from "../../src/router/routes.ts";

@@ -3,7 +3,7 @@ import type { NodeId } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import { isError } from "../../src/base/reply.ts";
 import type { NodeCore } from "../../src/core/node-core.ts";
-import { preferenceOf } from "../../src/machine/leader-preference.ts";
+import { preferenceOf } from "../../src/machine/cluster/leader-preference.ts";
 import { Violation } from "./checkers/checker.ts";
 import type { FaultyWorld } from "./fault-injector.ts";
 import { zoneOfNode } from "./swarm.ts";

@@ -3,7 +3,7 @@ import fs, { readFileSync, statfsSync, writeFileSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { join } from "node:path";
 import * as assert from "uvu/assert";
-import { ByteWriter } from "../../src/base/bytes.ts";
+import { ByteWriter } from "../../src/base/encoding/bytes.ts";
 import { DIRECT_FLAGS, DirectFile } from "../../src/storage/direct-reads.ts";
 import { segmentName, writeFrame, writeSegmentHead } from "../../src/storage/log-segment.ts";
 import { LogVerifier } from "../../src/storage/log-verifier.ts";

@@ -1,6 +1,6 @@
 /** Encoding of the data directory's own metadata: round trips, corruption and golden bytes. */
 import * as assert from "uvu/assert";
-import { ByteWriter } from "../../src/base/bytes.ts";
+import { ByteWriter } from "../../src/base/encoding/bytes.ts";
 import {
   decodeCounter,
   decodeCheckpoint,

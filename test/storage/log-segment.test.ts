@@ -1,7 +1,7 @@
 /** Encoding of log segments: round trips, and distinguishing torn writes from corruption. */
 import * as assert from "uvu/assert";
 import fc from "fast-check";
-import { ByteWriter } from "../../src/base/bytes.ts";
+import { ByteWriter } from "../../src/base/encoding/bytes.ts";
 import {
   frameSeed,
   readSegment,

@@ -2,7 +2,7 @@
 import { copyFileSync, mkdirSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import type { AcceptedRecord, Commit, StateWrite, Stored } from "../../src/base/ports.ts";
-import type { StateRow } from "../../src/machine/state.ts";
+import type { StateRow } from "../../src/machine/checkpoint/state.ts";
 import { DATA_FILE } from "../../src/storage/format.ts";
 import { segmentNumber } from "../../src/storage/log-segment.ts";
 import {

@@ -1,5 +1,5 @@
 /** Admin operations on groups and slot moves that wait for completion, for tests and benchmarks. */
-import { hashSlot } from "../../src/base/hash-slot.ts";
+import { hashSlot } from "../../src/base/slots/hash-slot.ts";
 import type { RespClient } from "./resp-client.ts";
 import { RespError, type RespValue } from "./resp3-reader.ts";
 import { until } from "./until.ts";

@@ -29,7 +29,7 @@ const statefulMachineFiles = readdirSync(join(root, "src/machine"), {
   recursive: true,
   encoding: "utf8",
 })
-  .filter((file) => file.endsWith(".ts") && (file === "state.ts" || exportsClass(file)))
+  .filter((file) => file.endsWith(".ts") && (file === "checkpoint/state.ts" || exportsClass(file)))
   .filter((file) => !sharedMachineFiles.includes(file));
 
 /** Violations as `rule: from -> to`. */

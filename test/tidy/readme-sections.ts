@@ -8,7 +8,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { groupBy } from "../../src/base/group-by.ts";
+import { groupBy } from "../../src/base/collections/group-by.ts";
 import * as limits from "../../src/base/limits.ts";
 import { ERROR_CODES, type ErrorCode } from "../../src/commands/error-codes.ts";
 import type { CommandSpec } from "../../src/commands/spec.ts";

@@ -126,7 +126,7 @@ const textComparison =
 /** The files that may interpret the text of a reply. */
 const readReplyText = [
   "src/admin/errors.ts",
-  "src/machine/result-encoding.ts",
+  "src/machine/replies/result-encoding.ts",
   "src/wire/reply-codec.ts",
   // An error that passes through a Lua script is only a string, so ACL LOG has no type to go by.
   "src/commands/access/acl-log.ts",
@@ -209,7 +209,7 @@ export const sourceRules: readonly SourceRule[] = [
       /^src\/(?!cli\/|client\/|config\/).*\.ts$/.test(path) && !readReplyText.includes(path),
     check: (file) =>
       file.text.includes('/reply.ts"')
-        ? lines(file, textComparison, "use causeOf, or a function of machine/results.ts")
+        ? lines(file, textComparison, "use causeOf, or a function of machine/replies/results.ts")
         : [],
     offends: [
       'reply.text === "QUEUED"',

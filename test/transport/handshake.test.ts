@@ -1,7 +1,7 @@
 /** Encoding of the handshake, and which side's connections become links. */
 import * as fc from "fast-check";
 import * as assert from "uvu/assert";
-import { crc32c } from "../../src/base/crc32c.ts";
+import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import type { HandshakeMessage, Identity } from "../../src/transport/handshake.ts";
 import { dials, encodeHandshake, HandshakeReader } from "../../src/transport/handshake.ts";
 import { golden, released } from "../support/golden.ts";

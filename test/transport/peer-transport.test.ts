@@ -3,7 +3,7 @@
 import type { Socket } from "node:net";
 import { connect, createServer } from "node:net";
 import * as assert from "uvu/assert";
-import { crc32c } from "../../src/base/crc32c.ts";
+import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import { frameHeader } from "../../src/transport/frame.ts";
 import { freePort } from "../support/ports.ts";
 import { suite } from "../support/suite.ts";

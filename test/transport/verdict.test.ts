@@ -1,8 +1,8 @@
 /** The permanent rejections (verdicts) that peers deliver in the handshake, and the cases in which they must not. */
 import * as assert from "uvu/assert";
 import type { NodeId } from "../../src/base/ids.ts";
-import type { Roster } from "../../src/base/roster.ts";
-import { replacedEntries } from "../../src/base/roster.ts";
+import type { Roster } from "../../src/base/identity/roster.ts";
+import { replacedEntries } from "../../src/base/identity/roster.ts";
 import type { FolderStart } from "../../src/transport/admission.ts";
 import type { Identity } from "../../src/transport/handshake.ts";
 import { isCredible, verdictOf } from "../../src/transport/verdict.ts";

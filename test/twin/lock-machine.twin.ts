@@ -14,7 +14,7 @@ import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
 import type { Acquisition, LockMode } from "../../src/machine/locks/lock-operation.ts";
 import { isNxRequest } from "../../src/machine/locks/polling/nx-request.ts";
 import type { Operation } from "../../src/machine/operation.ts";
-import { QUEUED } from "../../src/machine/results.ts";
+import { QUEUED } from "../../src/machine/replies/results.ts";
 import { programOf } from "../machine/machine-fixture.ts";
 import { matchesGlobTwin } from "./glob.twin.ts";
 import { isInternal } from "./internal-operations.ts";

@@ -11,8 +11,8 @@ import type { LockKeyOperation, LockOperation } from "../../src/machine/locks/lo
 import type { Operation } from "../../src/machine/operation.ts";
 import { isWrite } from "../../src/machine/operations/table.ts";
 import { encodeMark, markOfKey } from "../../src/machine/receipts/key-marks.ts";
-import type { ScriptRow } from "../../src/machine/script-cache.ts";
-import type { StateRow } from "../../src/machine/state.ts";
+import type { ScriptRow } from "../../src/machine/script/script-cache.ts";
+import type { StateRow } from "../../src/machine/checkpoint/state.ts";
 import type { Program } from "../machine/machine-fixture.ts";
 import { programOf } from "../machine/machine-fixture.ts";
 import { matchesGlobTwin } from "./glob.twin.ts";

@@ -7,7 +7,7 @@ import fc from "fast-check";
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
 import { machineCommands } from "../../src/commands/machine-commands.ts";
-import type { MapChange } from "../../src/machine/cluster-map.ts";
+import type { MapChange } from "../../src/machine/cluster/cluster-map.ts";
 import { upgrade } from "../../src/machine/old-data/json-commands.ts";
 import { REPLAY_FLOOR } from "../../src/machine/frozen-machine.ts";
 import type { Machine } from "../../src/machine/machine.ts";
@@ -42,7 +42,7 @@ const JSON_WRITERS = [
   "machine/keyspace/tenant-quotas.ts",
 
   "machine/locks/pops/elements.ts",
-  "machine/member-directories.ts",
+  "machine/cluster/member-directories.ts",
   ...["map-operations", "ownership", "packet"].map((name) => `machine/moves/${name}.ts`),
   "machine/old-data/pop-arguments.ts",
   ...["horizons", "moved-receipts"].map((name) => `machine/receipts/${name}.ts`),

@@ -6,7 +6,7 @@
  * record it with `REWRITE=1 node --import tsx test/upgrade/hidden-commands.test.ts`.
  */
 import { present } from "../../src/base/assert.ts";
-import { KeySlots, keySlot } from "../../src/base/key-slots.ts";
+import { KeySlots, keySlot } from "../../src/base/slots/key-slots.ts";
 import { DATABASES } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import type { ElementRequest } from "../../src/machine/locks/pops/elements.ts";

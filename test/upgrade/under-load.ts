@@ -8,7 +8,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
-import { groupOfHashSlot, hashSlot } from "../../src/base/hash-slot.ts";
+import { groupOfHashSlot, hashSlot } from "../../src/base/slots/hash-slot.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { RespError, type RespValue } from "../support/resp3-reader.ts";

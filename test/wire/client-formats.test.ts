@@ -1,7 +1,7 @@
 /** Client identities as text, in log entries and in checkpoint rows. */
 import * as assert from "uvu/assert";
-import { ByteReader } from "../../src/base/bytes.ts";
-import { describeClient, encodeClient } from "../../src/base/client-identity.ts";
+import { ByteReader } from "../../src/base/encoding/bytes.ts";
+import { describeClient, encodeClient } from "../../src/base/identity/client-identity.ts";
 import { IDENTITY_NAME_BYTES_MAX } from "../../src/base/limits.ts";
 import type { Entry } from "../../src/machine/entry.ts";
 import { readOperation } from "../../src/machine/operations/table.ts";

@@ -1,6 +1,6 @@
 /** The golden entry of the internal operations: each kind, each case of a union, and each optional field. */
-import { KeySlots } from "../../src/base/key-slots.ts";
-import type { MapChange } from "../../src/machine/cluster-map.ts";
+import { KeySlots } from "../../src/base/slots/key-slots.ts";
+import type { MapChange } from "../../src/machine/cluster/cluster-map.ts";
 import type { Entry } from "../../src/machine/entry.ts";
 import { NO_ORIGINS } from "../../src/machine/entry.ts";
 import { guarded } from "../../src/machine/moves/guard.ts";

@@ -1,7 +1,7 @@
 /** Encoding of log records and promises: round trips, every truncation, every bit flip and golden bytes. */
 import * as assert from "uvu/assert";
 import fc from "fast-check";
-import { ByteWriter } from "../../src/base/bytes.ts";
+import { ByteWriter } from "../../src/base/encoding/bytes.ts";
 import type { AcceptedRecord, PromiseRecord } from "../../src/base/ports.ts";
 import {
   decodePromise,

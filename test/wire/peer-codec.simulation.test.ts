@@ -3,7 +3,7 @@
  * must accept every message that real groups send, and preserve its meaning.
  */
 import * as assert from "uvu/assert";
-import { ByteWriter } from "../../src/base/bytes.ts";
+import { ByteWriter } from "../../src/base/encoding/bytes.ts";
 import type { PaxosMessage } from "../../src/paxos/messages.ts";
 import { decodePeerBody, encodePeerBody } from "../../src/wire/peer-codec.ts";
 import type { Letter, Setting } from "../paxos/world.ts";

@@ -2,7 +2,7 @@
 import * as assert from "uvu/assert";
 import fc from "fast-check";
 import { BugError } from "../../src/base/assert.ts";
-import { ByteWriter } from "../../src/base/bytes.ts";
+import { ByteWriter } from "../../src/base/encoding/bytes.ts";
 import {
   FORWARD_BATCH_REQUESTS_MAX,
   GROUPS_MAX,

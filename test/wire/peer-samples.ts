@@ -1,5 +1,5 @@
 /** Peer messages to encode: a generator for each kind, and fixed samples. */
-import type { CommandName } from "../../src/base/command-name.ts";
+import type { CommandName } from "../../src/base/identity/command-name.ts";
 import { FIRST_TENANT_DATABASE, REDLOCK_LOCKS_DATABASE } from "../../src/base/limits.ts";
 import fc from "fast-check";
 import { errorReply } from "../../src/base/reply.ts";

@@ -1,7 +1,7 @@
 /** Golden bytes of command names, receipt rows and the receipts in a packet. */
 import * as assert from "uvu/assert";
-import { ByteReader, ByteWriter } from "../../src/base/bytes.ts";
-import { KeySlots } from "../../src/base/key-slots.ts";
+import { ByteReader, ByteWriter } from "../../src/base/encoding/bytes.ts";
+import { KeySlots } from "../../src/base/slots/key-slots.ts";
 import { RECEIPT_KEPT_MS } from "../../src/base/limits.ts";
 import { readOperation } from "../../src/machine/operations/table.ts";
 import { decodeEntry, encodeEntry, NAME_CODE } from "../../src/wire/entry-codec.ts";

@@ -1,6 +1,6 @@
 /** Formats of state rows: how a field is added, and its value when older bytes are decoded. */
 import * as assert from "uvu/assert";
-import { rowFormat } from "../../src/machine/row-fields.ts";
+import { rowFormat } from "../../src/machine/checkpoint/row-fields.ts";
 import { RowReader, RowWriter } from "../../src/wire/row-bytes.ts";
 import { suite } from "../support/suite.ts";
 

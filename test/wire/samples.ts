@@ -1,11 +1,11 @@
 /** Values to encode: one generator for each kind of operation and state row, and fixed samples. */
 import fc from "fast-check";
-import { KeySlots } from "../../src/base/key-slots.ts";
+import { KeySlots } from "../../src/base/slots/key-slots.ts";
 import type { Entry, OperationOrigin, Proposal, ProposalName } from "../../src/machine/entry.ts";
 import { NO_ORIGINS } from "../../src/machine/entry.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import type { CommandOperation, Operation } from "../../src/machine/operation.ts";
-import type { MachineMeta, StateRow, StoredReply } from "../../src/machine/state.ts";
+import type { MachineMeta, StateRow, StoredReply } from "../../src/machine/checkpoint/state.ts";
 import type { GroupMeta } from "../../src/wire/state-codec.ts";
 import { goldenReply, reply, text } from "./reply-samples.ts";
 

@@ -1,7 +1,7 @@
 /** State rows and the group-wide state as bytes: round trip, truncations, bit flips, goldens. */
 import * as assert from "uvu/assert";
 import fc from "fast-check";
-import type { StateRow } from "../../src/machine/state.ts";
+import type { StateRow } from "../../src/machine/checkpoint/state.ts";
 import { MEMBERS_MAX } from "../../src/base/limits.ts";
 import {
   META_VERSION,
@@ -14,7 +14,7 @@ import {
   encodeStateRow,
   isNewerMeta,
 } from "../../src/wire/state-codec.ts";
-import { crc32c } from "../../src/base/crc32c.ts";
+import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import { golden, released } from "../support/golden.ts";
 import { suite } from "../support/suite.ts";
 import { bitFlips, truncations } from "./damage.ts";

@@ -2,7 +2,7 @@
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { HASH_SLOTS, hashSlot } from "../../src/base/hash-slot.ts";
+import { HASH_SLOTS, hashSlot } from "../../src/base/slots/hash-slot.ts";
 import type { Driver, Job } from "../sdk/driver.ts";
 import { printed } from "../sdk/printed.ts";
 import { goProgram, javaProgram, pythonProgram } from "../sdk/projects.ts";

@@ -1,5 +1,5 @@
 /** Describes a split for `paxlock split` and `paxlock status`. */
-import { childClusterId } from "../../base/lineage.ts";
+import { childClusterId } from "../../base/identity/lineage.ts";
 import type { SplitProgress } from "./layout.ts";
 import { ranges, table } from "../output/columns.ts";
 import type { PlanRow } from "../output/plan.ts";

@@ -6,8 +6,8 @@ import type { Socket } from "node:net";
 import type { Agent } from "../../agent/agent.ts";
 import type { PipeEvents } from "../../agent/ports.ts";
 import type { Millis } from "../../base/ids.ts";
-import type { HeldConnection } from "../../base/stale-input.ts";
-import { StaleInput } from "../../base/stale-input.ts";
+import type { HeldConnection } from "../../base/scheduling/stale-input.ts";
+import { StaleInput } from "../../base/scheduling/stale-input.ts";
 import { forwardEvents, pipeOf } from "../../client/connector/sockets.ts";
 import { systemClock, systemScheduler } from "../../node/clock.ts";
 

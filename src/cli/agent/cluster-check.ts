@@ -1,8 +1,12 @@
 /** Compares the cluster that an agent uses with the one that its files name, or that a connection has reached. */
 import type { IdentityReply } from "../../admin/replies.ts";
 import { IDENTITY } from "../../admin/replies.ts";
-import type { ClusterName } from "../../base/cluster-identity.ts";
-import { describeCluster, IDENTITY_DIGITS, isIdentity } from "../../base/cluster-identity.ts";
+import type { ClusterName } from "../../base/identity/cluster-identity.ts";
+import {
+  describeCluster,
+  IDENTITY_DIGITS,
+  isIdentity,
+} from "../../base/identity/cluster-identity.ts";
 import type { Millis } from "../../base/ids.ts";
 import type { Configuration } from "../../config/configuration.ts";
 import { NodeClient, NodeUnreachable } from "../connection/node-client.ts";

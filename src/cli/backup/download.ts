@@ -4,7 +4,7 @@ import type { ClusterCopy } from "../../backup/copy.ts";
 import { BackupEncoder } from "../../backup/file-format.ts";
 import { formatEndpoint } from "../../base/address.ts";
 import type { WallMillis } from "../../base/ids.ts";
-import { KeySlots } from "../../base/key-slots.ts";
+import { KeySlots } from "../../base/slots/key-slots.ts";
 import type { BeginReply } from "../../commands/paxos/paxos-backup.ts";
 import { VERSION } from "../../config/version.ts";
 import type { ClientReply } from "../../resp/reply-parser.ts";

@@ -4,7 +4,11 @@ import { formatEndpoint, type Endpoint } from "../../base/address.ts";
 import { present } from "../../base/assert.ts";
 import { withoutLogin } from "../../base/hide-login.ts";
 import { DATABASES } from "../../base/limits.ts";
-import { parseNodeAddress, splitAddresses, type Credentials } from "../../client/node-address.ts";
+import {
+  parseNodeAddress,
+  splitAddresses,
+  type Credentials,
+} from "../../client/connections/node-address.ts";
 import { quote, toBytes } from "../../config/values.ts";
 import { askedPort, clientTls } from "./client-tls.ts";
 import { UsageError } from "../output/complain.ts";

@@ -6,7 +6,7 @@
  * lock's value and expiry time, so a lock that Redis granted or renewed after an undo is not mistaken for the old one.
  */
 import { createHash } from "node:crypto";
-import { HASH_SLOTS, hashSlot } from "../../base/hash-slot.ts";
+import { HASH_SLOTS, hashSlot } from "../../base/slots/hash-slot.ts";
 import type { SourceKey } from "./source-keys.ts";
 
 export const MARKER_PREFIX = "paxlock:import:";

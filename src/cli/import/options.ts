@@ -4,7 +4,7 @@ import { isIP } from "node:net";
 import { resolve } from "node:path";
 import type { ConnectionOptions } from "node:tls";
 import { errorMessage } from "../../base/error-message.ts";
-import { parseNodeAddress } from "../../client/node-address.ts";
+import { parseNodeAddress } from "../../client/connections/node-address.ts";
 import { patternWarnings } from "../../config/key-patterns.ts";
 import { toBytes } from "../../config/values.ts";
 import { splitPatterns } from "../../machine/keyspace/pattern-list.ts";

@@ -6,7 +6,7 @@
 import type { Client } from "../../client/client.ts";
 import { RefusedError } from "../../client/errors.ts";
 import type { InterveneOptions } from "../../client/intervene.ts";
-import type { LockInfo } from "../../client/replies.ts";
+import type { LockInfo } from "../../client/requests/replies.ts";
 import { quote } from "../../config/values.ts";
 import { withClient } from "../connection/lock-client.ts";
 import { complain, EXIT, UsageError } from "../output/complain.ts";

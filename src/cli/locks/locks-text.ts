@@ -6,7 +6,7 @@ import type {
   LockIntervention,
   LockOptions,
   LockWaiter,
-} from "../../client/replies.ts";
+} from "../../client/requests/replies.ts";
 import { table } from "../output/columns.ts";
 
 /** A lock with its first waiters. */

@@ -5,7 +5,7 @@
  */
 import type { Client, ListOptions } from "../../client/client.ts";
 import { PaxlockError, RefusedError } from "../../client/errors.ts";
-import type { LockEntry } from "../../client/replies.ts";
+import type { LockEntry } from "../../client/requests/replies.ts";
 import { patternWarnings } from "../../config/key-patterns.ts";
 import { selectingPatterns } from "../../machine/keyspace/pattern-list.ts";
 import { messageOf, withClient } from "../connection/lock-client.ts";

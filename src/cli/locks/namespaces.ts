@@ -1,10 +1,10 @@
 /** Lists a cluster's namespaces, which are its numbered databases and its tenants, and opens a client for each. */
 import { Client } from "../../client/client.ts";
-import { Dialer } from "../../client/dialer.ts";
+import { Dialer } from "../../client/connections/dialer.ts";
 import { ClientClosedError, RefusedError } from "../../client/errors.ts";
 import { clientSettings, type ClientOptions } from "../../client/options.ts";
 import { NODE_PLATFORM, type Platform } from "../../client/platform.ts";
-import { Requester } from "../../client/requester.ts";
+import { Requester } from "../../client/requests/requester.ts";
 import { notForTenants } from "../../commands/error-replies.ts";
 
 /** The number of a database, or the name of a tenant. */

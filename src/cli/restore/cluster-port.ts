@@ -2,7 +2,7 @@
 import type { RestorePort } from "../../backup/restore-driver.ts";
 import { runSteps } from "../../backup/restore-driver.ts";
 import type { Failure, Steps } from "../../backup/restore-steps.ts";
-import { ByteWriter } from "../../base/bytes.ts";
+import { ByteWriter } from "../../base/encoding/bytes.ts";
 import type { GroupId, Millis } from "../../base/ids.ts";
 import type { Reply } from "../../base/reply.ts";
 import { errorReply, OK } from "../../base/reply.ts";

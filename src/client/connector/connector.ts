@@ -7,7 +7,7 @@ import { Agent } from "../../agent/agent.ts";
 import { CancelQueues } from "../../agent/ended-streams.ts";
 import type { AgentEvent } from "../../agent/ports.ts";
 import { formatEndpoint, parseEndpoint } from "../../base/address.ts";
-import { isIdentity } from "../../base/cluster-identity.ts";
+import { isIdentity } from "../../base/identity/cluster-identity.ts";
 import type { Millis } from "../../base/ids.ts";
 import type { Scheduler } from "../../base/ports.ts";
 import { ClientStream } from "./client-stream.ts";

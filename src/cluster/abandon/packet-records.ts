@@ -1,13 +1,13 @@
 /** Selects the keys that PAXOS.ABANDON loads from the encoded rows of some hash slots (a packet). */
 import { recordsOf } from "../../backup/loaded-records.ts";
 import type { Millis } from "../../base/ids.ts";
-import type { KeySlots } from "../../base/key-slots.ts";
-import { keySlot } from "../../base/key-slots.ts";
+import type { KeySlots } from "../../base/slots/key-slots.ts";
+import { keySlot } from "../../base/slots/key-slots.ts";
 import type { Catalog } from "../../group/catalog.ts";
 import { decodePacket } from "../../machine/moves/packet.ts";
 import { isTenantDatabase } from "../../machine/namespace.ts";
 import type { LoadedKey } from "../../machine/restore/fields.ts";
-import { databaseOf } from "../../machine/tenants.ts";
+import { databaseOf } from "../../machine/access/tenants.ts";
 
 export function packetRecords(
   text: string,

@@ -1,6 +1,6 @@
 /** The requests with which the leader of group 0 examines and reads the surviving replicas of a lost group. */
 import type { GroupId, Millis, NodeId, LogIndex, WallMillis } from "../../base/ids.ts";
-import { KeySlots } from "../../base/key-slots.ts";
+import { KeySlots } from "../../base/slots/key-slots.ts";
 import type { Reply } from "../../base/reply.ts";
 import { findGroup, hasLeader } from "../../group/group.ts";
 import type { SlotCopy } from "../../machine/abandon/slot-copy.ts";

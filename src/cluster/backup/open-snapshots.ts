@@ -2,7 +2,7 @@
  * The snapshots that backups are reading from this node. Each is a view of a checkpoint on disk, so a backup holds no
  * copy of the state in memory, and client requests run between two blocks.
  */
-import { ByteWriter } from "../../base/bytes.ts";
+import { ByteWriter } from "../../base/encoding/bytes.ts";
 import type { GroupId, Millis, LogIndex, WallMillis } from "../../base/ids.ts";
 import { BACKUP_IDLE_MS, BACKUPS_OPEN_MAX, SNAPSHOT_CHUNK_BYTES } from "../../base/limits.ts";
 import { ReadFailure, type SnapshotView, type StoredRow } from "../../base/ports.ts";

@@ -3,7 +3,7 @@
  * cluster map. The write is a compare-and-set, so a deposed leader or an outdated plan changes nothing.
  */
 import type { GroupId, Millis, NodeId } from "../../base/ids.ts";
-import { namespaceOf } from "../../base/key-slots.ts";
+import { namespaceOf } from "../../base/slots/key-slots.ts";
 import { DEFAULT_NODE_CAPACITY } from "../../base/limits.ts";
 import { isError } from "../../base/reply.ts";
 import type { BalanceStatus } from "../../admin/replies.ts";
@@ -12,7 +12,7 @@ import { hasLeader } from "../../group/group.ts";
 import type { Group } from "../../group/group.ts";
 import type { LoadReport } from "../../group/load-report.ts";
 import { WINDOW_INTERVALS } from "../../group/timings.ts";
-import { openMoves } from "../../machine/cluster-map.ts";
+import { openMoves } from "../../machine/cluster/cluster-map.ts";
 import { placementOperation } from "../../machine/moves/map-operations.ts";
 import {
   isBalancing,
@@ -20,9 +20,9 @@ import {
   placementVersion,
   recentActions,
   zoneOf,
-} from "../../machine/placement.ts";
+} from "../../machine/cluster/placement.ts";
 import { isSplitEdit, splitOperation } from "../../machine/split/steps.ts";
-import { databaseOf } from "../../machine/tenants.ts";
+import { databaseOf } from "../../machine/access/tenants.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import { CommandRates } from "../status/command-rates.ts";
 import type { Task } from "../task.ts";

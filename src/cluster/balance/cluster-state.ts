@@ -1,11 +1,11 @@
 /** The input and the output of the balancer's planning functions. All of it is plain data. */
 import type { GroupId, Millis, NodeId, WallMillis } from "../../base/ids.ts";
-import type { KeySlots } from "../../base/key-slots.ts";
+import type { KeySlots } from "../../base/slots/key-slots.ts";
 import type { LoadReport } from "../../group/load-report.ts";
 import type { Timings } from "../../group/timings.ts";
-import type { ActionNote, ClusterMap } from "../../machine/cluster-map.ts";
-import type { PlacementEdit } from "../../machine/placement.ts";
-import { hostsOf, isDraining } from "../../machine/placement.ts";
+import type { ActionNote, ClusterMap } from "../../machine/cluster/cluster-map.ts";
+import type { PlacementEdit } from "../../machine/cluster/placement.ts";
+import { hostsOf, isDraining } from "../../machine/cluster/placement.ts";
 import { ownSlots, slotsOfNamespaces } from "../../machine/split/sides.ts";
 import type { SplitEdit } from "../../machine/split/steps.ts";
 

@@ -1,6 +1,6 @@
 /** Computes `paxlock_desired_nodes`. The unit of growth is a _set_: as many nodes as a group has replicas. */
 import { MEMBERS_MAX } from "../../base/limits.ts";
-import { isBalancing } from "../../machine/placement.ts";
+import { isBalancing } from "../../machine/cluster/placement.ts";
 import type { DominantNode } from "../status/command-rates.ts";
 import type { ClusterState, GroupState } from "./cluster-state.ts";
 import { rateOf, replicaCount, sum } from "./cluster-state.ts";

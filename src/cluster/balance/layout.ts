@@ -9,7 +9,7 @@
  * prefers the hosts of existing groups, so it changes only when the nodes change.
  */
 import type { GroupId, NodeId } from "../../base/ids.ts";
-import { hostsOf, zoneOf } from "../../machine/placement.ts";
+import { hostsOf, zoneOf } from "../../machine/cluster/placement.ts";
 import type { ClusterState, GroupState, Step } from "./cluster-state.ts";
 import { best, nodesText, replicaCount, sum, usableNodes } from "./cluster-state.ts";
 import { hasRoom, zoneConflicts } from "./repairs.ts";

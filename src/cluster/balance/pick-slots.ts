@@ -7,9 +7,9 @@
  * A _lump_ is what stays in one piece: slots that are used together, a hot slot, or a hot tenant. The other slots
  * are cut at one hash slot, which keeps the number of ranges low and averages out the sampling error.
  */
-import { HASH_SLOTS } from "../../base/hash-slot.ts";
-import type { KeySlot } from "../../base/key-slots.ts";
-import { KeySlots } from "../../base/key-slots.ts";
+import { HASH_SLOTS } from "../../base/slots/hash-slot.ts";
+import type { KeySlot } from "../../base/slots/key-slots.ts";
+import { KeySlots } from "../../base/slots/key-slots.ts";
 import type { SlotLink } from "../../group/load-report.ts";
 import { LOAD_SAMPLES } from "../../group/load-report.ts";
 import { sum } from "./cluster-state.ts";

@@ -11,8 +11,8 @@
  * 6. Move slots from overloaded nodes, or to underused nodes.
  */
 import type { BalanceState } from "../../admin/replies.ts";
-import { foundedGroups, openMoves } from "../../machine/cluster-map.ts";
-import { hostsOf, isBalancing } from "../../machine/placement.ts";
+import { foundedGroups, openMoves } from "../../machine/cluster/cluster-map.ts";
+import { hostsOf, isBalancing } from "../../machine/cluster/placement.ts";
 import { ownGroups, ownSlots } from "../../machine/split/sides.ts";
 import type { ClusterState, GroupState, Step, Warnings } from "./cluster-state.ts";
 import { nodesText, replicaCount, sum, usableNodes } from "./cluster-state.ts";

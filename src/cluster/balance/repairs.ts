@@ -2,8 +2,8 @@
 import { formatDuration } from "../../base/format-duration.ts";
 import type { GroupId, NodeId } from "../../base/ids.ts";
 import type { Outage } from "../../admin/status.ts";
-import type { ClusterMap } from "../../machine/cluster-map.ts";
-import { hostsOf, isBalancing, isDraining, zoneOf } from "../../machine/placement.ts";
+import type { ClusterMap } from "../../machine/cluster/cluster-map.ts";
+import { hostsOf, isBalancing, isDraining, zoneOf } from "../../machine/cluster/placement.ts";
 import { isLeaving } from "../../machine/split/sides.ts";
 import type { ClusterState, GroupState, Step, Warnings } from "./cluster-state.ts";
 import { best, bytesAt, totalAt, usableNodes } from "./cluster-state.ts";

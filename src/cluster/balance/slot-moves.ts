@@ -5,12 +5,12 @@
  * requests if the cluster is busy, else by stored bytes, and in a nearly empty cluster all slots weigh the same.
  */
 import type { GroupId, NodeId } from "../../base/ids.ts";
-import type { KeySlot } from "../../base/key-slots.ts";
-import { KeySlots } from "../../base/key-slots.ts";
+import type { KeySlot } from "../../base/slots/key-slots.ts";
+import { KeySlots } from "../../base/slots/key-slots.ts";
 import { MOVES_KEPT_MAX } from "../../base/limits.ts";
 import { COOLDOWN_INTERVALS, WINDOW_INTERVALS } from "../../group/timings.ts";
-import type { Move } from "../../machine/cluster-map.ts";
-import { hostsOf, recentActions } from "../../machine/placement.ts";
+import type { Move } from "../../machine/cluster/cluster-map.ts";
+import { hostsOf, recentActions } from "../../machine/cluster/placement.ts";
 import type { ClusterState, GroupState, Step, Warnings } from "./cluster-state.ts";
 import {
   best,

@@ -7,10 +7,10 @@
  * 4. Seal the groups. If a packet that left before the seal misplaces slots, lift the seal and return to rule 3.
  */
 import type { NodeId } from "../../base/ids.ts";
-import { KeySlots } from "../../base/key-slots.ts";
-import type { Split } from "../../machine/cluster-map.ts";
-import { openMoves } from "../../machine/cluster-map.ts";
-import { hostsOf, isDraining, zoneOf } from "../../machine/placement.ts";
+import { KeySlots } from "../../base/slots/key-slots.ts";
+import type { Split } from "../../machine/cluster/cluster-map.ts";
+import { openMoves } from "../../machine/cluster/cluster-map.ts";
+import { hostsOf, isDraining, zoneOf } from "../../machine/cluster/placement.ts";
 import { isLeaving, ownSlots, slotsOfNamespaces } from "../../machine/split/sides.ts";
 import { chooseHosts } from "../placement/choose-hosts.ts";
 import type { ClusterState, GroupState, Step } from "./cluster-state.ts";

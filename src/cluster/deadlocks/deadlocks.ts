@@ -28,15 +28,15 @@
  * a time budget. A node whose fence or abort was rejected loses that budget for one period. Otherwise two nodes could
  * void each other's aborts forever.
  */
-import { gather } from "../../base/gather.ts";
-import { groupBy } from "../../base/group-by.ts";
+import { gather } from "../../base/scheduling/gather.ts";
+import { groupBy } from "../../base/collections/group-by.ts";
 import type { GroupId, Millis } from "../../base/ids.ts";
 import {
   DEADLOCK_ANSWER_MS,
   DEADLOCK_EARLY_CREDIT_MS,
   LOCK_EDGES_LOOKED_MAX,
 } from "../../base/limits.ts";
-import { NameSet } from "../../base/name-map.ts";
+import { NameSet } from "../../base/collections/name-map.ts";
 import type { Reply } from "../../base/reply.ts";
 import { edgesOf } from "../../commands/lock/lock-deadlocks.ts";
 import type { QueryArguments, QueryName, QueryResult } from "../../group/queries.ts";

@@ -8,7 +8,7 @@
 import { present } from "../../base/assert.ts";
 import type { GroupId } from "../../base/ids.ts";
 import type { LockEdge } from "../../machine/locks/lock-views.ts";
-import { groupBy } from "../../base/group-by.ts";
+import { groupBy } from "../../base/collections/group-by.ts";
 
 /** A wait-for edge with the group that reported it. */
 export interface GroupEdge extends LockEdge {

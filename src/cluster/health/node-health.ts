@@ -3,7 +3,7 @@ import type { Degradation, HealthCause } from "../../admin/health.ts";
 import { describeDegradation, HEALTH_CAUSES } from "../../admin/health.ts";
 import type { Millis, NodeId } from "../../base/ids.ts";
 import type { HealthReport, Vitals } from "../../group/health-report.ts";
-import { preferenceOf } from "../../machine/leader-preference.ts";
+import { preferenceOf } from "../../machine/cluster/leader-preference.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import { Probation } from "./probation.ts";
 import { Sustained } from "./sustained.ts";

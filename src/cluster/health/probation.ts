@@ -1,5 +1,5 @@
 /** Decides how long a node must have been healthy before leadership returns to it. Each relapse doubles the time. */
-import { backOff } from "../../base/backoff.ts";
+import { backOff } from "../../base/scheduling/backoff.ts";
 import type { Millis } from "../../base/ids.ts";
 
 /** With the default timing, a probation lasts from 10 s to 320 s. */

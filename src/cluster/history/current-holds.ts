@@ -3,7 +3,7 @@ import { integer, list, named, record, text } from "../../admin/record.ts";
 import type { CurrentHold, HistoryQuestion } from "../../base/history-query.ts";
 import type { Millis } from "../../base/ids.ts";
 import { causeOf, type Reply } from "../../base/reply.ts";
-import { databaseOf } from "../../machine/tenants.ts";
+import { databaseOf } from "../../machine/access/tenants.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import { all, wait, type Task } from "../task.ts";
 

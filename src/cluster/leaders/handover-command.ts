@@ -4,7 +4,7 @@ import type { Reply } from "../../base/reply.ts";
 import { OK } from "../../base/reply.ts";
 import type { Group } from "../../group/group.ts";
 import { findGroup } from "../../group/group.ts";
-import { hostsOf } from "../../machine/placement.ts";
+import { hostsOf } from "../../machine/cluster/placement.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import type { AdminRequest } from "../admin-request.ts";
 import { forwardToLeader, hasWaitedEnough, markStarted, reject } from "../admin-request.ts";

@@ -13,7 +13,7 @@
 import type { GroupId, Millis, NodeId, LogIndex } from "../../base/ids.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import type { HostedGroup } from "../../group/hosted-group.ts";
-import { isPreferred, preferenceOf } from "../../machine/leader-preference.ts";
+import { isPreferred, preferenceOf } from "../../machine/cluster/leader-preference.ts";
 import { Probation } from "../health/probation.ts";
 import { ManualHandovers } from "./manual-handovers.ts";
 import { spreadLeaders } from "./spread-leaders.ts";

@@ -1,8 +1,8 @@
 /** Assigns preferred leaders in a cluster with placement, where the groups have different hosts. */
 import type { GroupId, NodeId } from "../../base/ids.ts";
-import type { ClusterMap } from "../../machine/cluster-map.ts";
-import { isPreferred } from "../../machine/leader-preference.ts";
-import { hostsOf } from "../../machine/placement.ts";
+import type { ClusterMap } from "../../machine/cluster/cluster-map.ts";
+import { isPreferred } from "../../machine/cluster/leader-preference.ts";
+import { hostsOf } from "../../machine/cluster/placement.ts";
 
 /**
  * Returns a different host for each busy group where possible, and otherwise keeps the counts even. All nodes get the same

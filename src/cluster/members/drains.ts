@@ -10,7 +10,7 @@ import type { NodeId } from "../../base/ids.ts";
 import type { RequestContext } from "../../group/request.ts";
 import { IGNORE_REPLY } from "../../group/request.ts";
 import { placementOperation } from "../../machine/moves/map-operations.ts";
-import { hostsOf, isDraining, placementVersion } from "../../machine/placement.ts";
+import { hostsOf, isDraining, placementVersion } from "../../machine/cluster/placement.ts";
 import { ownGroups } from "../../machine/split/sides.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import type { Balancer } from "../balance/balancer.ts";

@@ -6,7 +6,7 @@
  * group's hosts in the cluster map. Group 0 then keeps all nodes as members, and its hosts are its voters.
  */
 import type { LogIndex, Millis, NodeId } from "../../base/ids.ts";
-import { hostsOf, placementVersion } from "../../machine/placement.ts";
+import { hostsOf, placementVersion } from "../../machine/cluster/placement.ts";
 import type { Member, MemberChange } from "../../paxos/members.ts";
 import type { HostedGroup } from "../../group/hosted-group.ts";
 import { isMember } from "../admin-request.ts";

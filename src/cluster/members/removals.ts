@@ -8,7 +8,7 @@ import type { Reply } from "../../base/reply.ts";
 import * as errors from "../../admin/errors.ts";
 import { hasLeader } from "../../group/group.ts";
 import { onBehalfOf } from "../../group/request.ts";
-import { isDraining } from "../../machine/placement.ts";
+import { isDraining } from "../../machine/cluster/placement.ts";
 import { SPLIT_IN_PROGRESS } from "../../machine/split/rules.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import type { AdminRequest } from "../admin-request.ts";

@@ -1,5 +1,5 @@
 /** Determines whether this node counts towards its groups' majorities, so that another node may be stopped. */
-import { hostsOf } from "../../machine/placement.ts";
+import { hostsOf } from "../../machine/cluster/placement.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import { CAUGHT_UP_LAG_MAX } from "../leaders/leadership-policy.ts";
 

@@ -1,8 +1,8 @@
 /** Chooses the hosts of groups when placement is turned on, and when PAXOS.GROUPS creates a group. */
 import type { NodeId } from "../../base/ids.ts";
-import type { MapChange } from "../../machine/cluster-map.ts";
-import { foundedGroups } from "../../machine/cluster-map.ts";
-import { hostsOf, isDraining, zoneOf } from "../../machine/placement.ts";
+import type { MapChange } from "../../machine/cluster/cluster-map.ts";
+import { foundedGroups } from "../../machine/cluster/cluster-map.ts";
+import { hostsOf, isDraining, zoneOf } from "../../machine/cluster/placement.ts";
 import type { Member } from "../../paxos/members.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 

@@ -7,9 +7,9 @@
  */
 import type { GroupId, NodeId } from "../../base/ids.ts";
 import type { HostedGroup } from "../../group/hosted-group.ts";
-import type { Split } from "../../machine/cluster-map.ts";
+import type { Split } from "../../machine/cluster/cluster-map.ts";
 import type { Operation } from "../../machine/operation.ts";
-import { placementVersion } from "../../machine/placement.ts";
+import { placementVersion } from "../../machine/cluster/placement.ts";
 import { sealOperation } from "../../machine/split/seal.ts";
 import { partOfNode } from "../../machine/split/sides.ts";
 import { splitOperation } from "../../machine/split/steps.ts";

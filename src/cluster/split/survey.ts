@@ -1,8 +1,8 @@
 /** Asks every node for its client address, and for the connections that would be on the wrong side of a split. */
 import type { Millis, NodeId } from "../../base/ids.ts";
-import { namespaceOf } from "../../base/key-slots.ts";
+import { namespaceOf } from "../../base/slots/key-slots.ts";
 import type { WrongSideConnection } from "../../commands/paxos/paxos-split.ts";
-import type { Split } from "../../machine/cluster-map.ts";
+import type { Split } from "../../machine/cluster/cluster-map.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import { clientAddress, tlsAddress } from "../clients/client-address.ts";
 import type { AskNode } from "../admin-request.ts";

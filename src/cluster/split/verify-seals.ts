@@ -6,9 +6,9 @@
  * second round finds each slot once, in a group of the right side. A single round could miss a slot that passes through
  * a group that is not sealed yet.
  */
-import { KeySlots } from "../../base/key-slots.ts";
+import { KeySlots } from "../../base/slots/key-slots.ts";
 import type { Group } from "../../group/group.ts";
-import type { ClusterMap, Split } from "../../machine/cluster-map.ts";
+import type { ClusterMap, Split } from "../../machine/cluster/cluster-map.ts";
 import type { SealReport } from "../../machine/split/seal.ts";
 import { sealOperation, sealReportOf } from "../../machine/split/seal.ts";
 import { isLeaving, ownSlots, slotsOfNamespaces } from "../../machine/split/sides.ts";

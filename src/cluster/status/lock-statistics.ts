@@ -6,8 +6,8 @@ import { STATISTICS_FAILED } from "../../admin/errors.ts";
 import { stackOf } from "../../base/error-message.ts";
 import type { Millis, NodeId } from "../../base/ids.ts";
 import type { Reply } from "../../base/reply.ts";
-import { WarningThrottle } from "../../base/warning-throttle.ts";
-import { databaseOf } from "../../machine/tenants.ts";
+import { WarningThrottle } from "../../base/scheduling/warning-throttle.ts";
+import { databaseOf } from "../../machine/access/tenants.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import { LockCollector } from "../../statistics/collector.ts";
 import type {

@@ -10,7 +10,7 @@ import type {
   Outage,
   SlowScript,
 } from "../../admin/status.ts";
-import { hostsOf, zoneOf } from "../../machine/placement.ts";
+import { hostsOf, zoneOf } from "../../machine/cluster/placement.ts";
 import { describeBallot } from "../../paxos/ballot.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import type { Group } from "../../group/group.ts";

@@ -8,7 +8,7 @@
  *
  * Unknown fields are preserved, so a later release can add fields.
  */
-import type { UserRecord } from "../../machine/users.ts";
+import type { UserRecord } from "../../machine/access/users.ts";
 import { Access } from "./access.ts";
 import type { RuleFault } from "../error-replies.ts";
 import type { ServerPort } from "../server-port.ts";

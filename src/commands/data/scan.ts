@@ -2,7 +2,7 @@
  * SCAN, KEYS, RANDOMKEY and DBSIZE. They cover all groups, but on the Cluster port only the node's advertised
  * slots.
  */
-import type { SlotRange } from "../../base/hash-slot.ts";
+import type { SlotRange } from "../../base/slots/hash-slot.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { namesInRange, pagesInRange, reportedSlots } from "../redis/advertised-slots.ts";
 import { isWord, parseInteger } from "../arguments.ts";

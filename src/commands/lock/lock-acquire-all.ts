@@ -1,6 +1,6 @@
 /** LOCK.ACQUIREALL, which acquires several locks atomically. */
 import { LOCK_KEYS_MAX } from "../../base/limits.ts";
-import { NameSet } from "../../base/name-map.ts";
+import { NameSet } from "../../base/collections/name-map.ts";
 import type { ErrorReply } from "../../base/reply.ts";
 import type { LockAcquireAllOperation } from "../../machine/locks/lock-operation.ts";
 import { acquireAllOperation } from "../../machine/locks/lock-operation.ts";

@@ -1,5 +1,5 @@
 /** Parses the options that LOCK.ACQUIRE and LOCK.ACQUIREALL have in common. */
-import { FAILOVER_ID_PREFIX } from "../../base/failover-id.ts";
+import { FAILOVER_ID_PREFIX } from "../../base/identity/failover-id.ts";
 import {
   LOCK_CLAIM_MS_DEFAULT,
   LOCK_PERMITS_MAX,

@@ -3,8 +3,8 @@ import type { BalanceStatus } from "../../admin/replies.ts";
 import type { NodeStatus } from "../../admin/status.ts";
 import type { GroupId, NodeId } from "../../base/ids.ts";
 import type { Reply } from "../../base/reply.ts";
-import type { Task } from "../../base/task.ts";
-import type { ClusterMap } from "../../machine/cluster-map.ts";
+import type { Task } from "../../base/scheduling/task.ts";
+import type { ClusterMap } from "../../machine/cluster/cluster-map.ts";
 import type { Operation } from "../../machine/operation.ts";
 
 export interface AdminPort {

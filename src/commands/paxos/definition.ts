@@ -3,7 +3,7 @@ import type { NodeId } from "../../base/ids.ts";
 import { NODE_ID_MAX } from "../../base/limits.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { isError } from "../../base/reply.ts";
-import type { Task } from "../../base/task.ts";
+import type { Task } from "../../base/scheduling/task.ts";
 import { parseInteger } from "../arguments.ts";
 import * as errors from "../error-replies.ts";
 import type { CommandMetadata } from "../metadata.ts";

@@ -4,7 +4,7 @@
  */
 import type { AgentFinding, AgentSummary, ListedAgent } from "../../admin/agents.ts";
 import { AGENTS } from "../../admin/agents.ts";
-import { OTHER_CLUSTER_FILES } from "../../base/cluster-identity.ts";
+import { OTHER_CLUSTER_FILES } from "../../base/identity/cluster-identity.ts";
 import type { NodeId } from "../../base/ids.ts";
 
 /** The admin command behind PAXOS.STATUS AGENTS. */

@@ -1,6 +1,6 @@
 /** The findings about the history that `paxlock status` derives from PAXOS.STATUS. */
 import type { NodeStatus } from "../../admin/status.ts";
-import { groupBy } from "../../base/group-by.ts";
+import { groupBy } from "../../base/collections/group-by.ts";
 import type { NodeId } from "../../base/ids.ts";
 
 /** How long lost history events are reported. A permanent warning would hide later losses. */

@@ -1,6 +1,6 @@
 /** Finds the options that should be equal on all nodes, but differ. */
 import type { NodeStatus } from "../../admin/status.ts";
-import { groupBy } from "../../base/group-by.ts";
+import { groupBy } from "../../base/collections/group-by.ts";
 
 /** Returns one sentence for each such option.  */
 export function optionWarnings(

@@ -5,8 +5,8 @@
  * Cluster clients query every master and combine the replies, so they would otherwise count each key several
  * times. Scripts still see all keys, because a script must return the same result on every replica.
  */
-import type { SlotRange } from "../../base/hash-slot.ts";
-import { isInRanges } from "../../base/hash-slot.ts";
+import type { SlotRange } from "../../base/slots/hash-slot.ts";
+import { isInRanges } from "../../base/slots/hash-slot.ts";
 import type { Reply } from "../../base/reply.ts";
 import type { Plan } from "../plan.ts";
 import type { ServerPort } from "../server-port.ts";

@@ -7,8 +7,8 @@
  */
 import type { Reply } from "../../base/reply.ts";
 import { OK } from "../../base/reply.ts";
-import type { SlotRange } from "../../base/hash-slot.ts";
-import { HASH_SLOTS, hashSlot } from "../../base/hash-slot.ts";
+import type { SlotRange } from "../../base/slots/hash-slot.ts";
+import { HASH_SLOTS, hashSlot } from "../../base/slots/hash-slot.ts";
 import { isWord } from "../arguments.ts";
 import * as errors from "../error-replies.ts";
 import type { ClientNode, Plan } from "../plan.ts";

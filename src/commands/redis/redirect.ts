@@ -1,5 +1,5 @@
 /** MOVED replies on the Cluster port, for clients that refresh their slot table only when they receive one. */
-import { hashSlot } from "../../base/hash-slot.ts";
+import { hashSlot } from "../../base/slots/hash-slot.ts";
 import type { ErrorReply } from "../../base/reply.ts";
 import { findKeys } from "../command-keys.ts";
 import * as errors from "../error-replies.ts";

@@ -1,9 +1,9 @@
 /** Reads slots from the surviving replica of an abandoned group, without changing it. */
-import { KeySlots } from "../../base/key-slots.ts";
+import { KeySlots } from "../../base/slots/key-slots.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { encodePacket } from "../moves/packet.ts";
 import { exportSlots } from "../moves/take-out.ts";
-import { findTenant, tenantNames } from "../tenants.ts";
+import { findTenant, tenantNames } from "../access/tenants.ts";
 import { countersOf } from "./counter-mark.ts";
 
 export interface SlotCopy {

@@ -3,11 +3,11 @@
  *
  * Events are appended during an entry and may be rolled back. They get their rows when the entry ends.
  */
-import { ByteWriter, latin1 } from "../../base/bytes.ts";
-import type { Digest } from "../digest.ts";
-import { rowFormat } from "../row-fields.ts";
-import type { RowLedger } from "../row-ledger.ts";
-import { markOf, NOT_STORED } from "../row-ledger.ts";
+import { ByteWriter, latin1 } from "../../base/encoding/bytes.ts";
+import type { Digest } from "../checks/digest.ts";
+import { rowFormat } from "../checkpoint/row-fields.ts";
+import type { RowLedger } from "../checkpoint/row-ledger.ts";
+import { markOf, NOT_STORED } from "../checkpoint/row-ledger.ts";
 
 export interface ChunkFields {
   readonly row: number;

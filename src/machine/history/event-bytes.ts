@@ -10,9 +10,9 @@
  * {@link UnnumberedLoss} as JSON. If the high bit of `kind` is set, `key` is a {@link shortenedKey}. The next bit is
  * set if `owner` is a name, and not a value.
  */
-import type { ByteReader, ByteWriter } from "../../base/bytes.ts";
-import type { ClientIdentity } from "../../base/client-identity.ts";
-import { describeClient } from "../../base/client-identity.ts";
+import type { ByteReader, ByteWriter } from "../../base/encoding/bytes.ts";
+import type { ClientIdentity } from "../../base/identity/client-identity.ts";
+import { describeClient } from "../../base/identity/client-identity.ts";
 import type {
   HistoryClient,
   HistoryEvent,

@@ -1,5 +1,5 @@
 /** Decodes the chunks of an outbox into batches for the sinks. */
-import { ByteReader } from "../../base/bytes.ts";
+import { ByteReader } from "../../base/encoding/bytes.ts";
 import type { HistoryBatch, HistoryClient, HistoryEvent } from "../../base/history-sink.ts";
 import { HISTORY_BATCH_BYTES } from "../../base/limits.ts";
 import type { Chunks } from "./chunks.ts";

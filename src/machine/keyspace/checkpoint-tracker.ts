@@ -1,12 +1,12 @@
-/** The keys' part of a checkpoint. `../checkpoints.ts` combines it with the rest of the machine's state. */
+/** The keys' part of a checkpoint. `../checkpoint/checkpoints.ts` combines it with the rest of the machine's state. */
 import { assert } from "../../base/assert.ts";
 import { DATABASES, STATE_DATABASES } from "../../base/limits.ts";
 import { Holder } from "../locks/lock-records.ts";
 import type { HolderRow } from "../locks/lock-rows.ts";
 import { HOLDER_ROW, markOfRecord } from "../locks/lock-rows.ts";
-import { COPY } from "../row-fields.ts";
-import { markOf, NOT_STORED } from "../row-ledger.ts";
-import type { MachineMeta } from "../state.ts";
+import { COPY } from "../checkpoint/row-fields.ts";
+import { markOf, NOT_STORED } from "../checkpoint/row-ledger.ts";
+import type { MachineMeta } from "../checkpoint/state.ts";
 import type { ItemRow } from "./item.ts";
 import { Item, toItemRow } from "./item.ts";
 import type { KeyStorage } from "./key-storage.ts";

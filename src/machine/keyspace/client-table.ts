@@ -6,8 +6,8 @@
  * about it.
  */
 import { present } from "../../base/assert.ts";
-import type { ClientIdentity } from "../../base/client-identity.ts";
-import { KeyMap } from "../../base/key-map.ts";
+import type { ClientIdentity } from "../../base/identity/client-identity.ts";
+import { KeyMap } from "../../base/collections/key-map.ts";
 import { CLIENT_OVERHEAD_BYTES } from "../../base/limits.ts";
 
 interface Interned {

@@ -3,7 +3,7 @@
  * it. Each is charged at one place that all commands pass. `npm run bench:scripts` checks them against CPU time.
  */
 import { KEY_BYTES_MAX } from "../../base/limits.ts";
-import { HASHED_BYTES_MAX } from "../../base/name-map.ts";
+import { HASHED_BYTES_MAX } from "../../base/collections/name-map.ts";
 import type { Content, ContentChange } from "./value-type.ts";
 
 /** Returns the extra steps for a write, which also creates events and records for a rollback. */

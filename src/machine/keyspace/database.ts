@@ -1,10 +1,10 @@
 /** One group's share of one Redis database. */
-import type { ClientIdentity } from "../../base/client-identity.ts";
-import { DeadlineQueue } from "../../base/deadline-queue.ts";
-import type { SlotRange } from "../../base/hash-slot.ts";
-import { isInRange } from "../../base/hash-slot.ts";
+import type { ClientIdentity } from "../../base/identity/client-identity.ts";
+import { DeadlineQueue } from "../../base/collections/deadline-queue.ts";
+import type { SlotRange } from "../../base/slots/hash-slot.ts";
+import { isInRange } from "../../base/slots/hash-slot.ts";
 import type { Millis } from "../../base/ids.ts";
-import { KeyMap } from "../../base/key-map.ts";
+import { KeyMap } from "../../base/collections/key-map.ts";
 import { CHECKPOINT_ROW_BYTES, LIST_SCANNED_MAX, VALUE_BYTES_MAX } from "../../base/limits.ts";
 import { bytesOf } from "../state-bytes.ts";
 import { ClientTable } from "./client-table.ts";

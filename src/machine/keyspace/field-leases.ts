@@ -1,6 +1,6 @@
 /** The TTLs of the fields of one hash. */
-import type { HeapItem } from "../../base/heap.ts";
-import { Heap, NOT_IN_HEAP } from "../../base/heap.ts";
+import type { HeapItem } from "../../base/collections/heap.ts";
+import { Heap, NOT_IN_HEAP } from "../../base/collections/heap.ts";
 import type { Millis } from "../../base/ids.ts";
 import { FIELD_LEASE_BYTES, LEASED_HASH_BYTES } from "../../base/limits.ts";
 import { purgeDeleted } from "./deleted-entries.ts";

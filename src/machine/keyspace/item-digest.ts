@@ -1,5 +1,5 @@
 /** Adds every replicated field of a key to a digest. */
-import type { Digest } from "../digest.ts";
+import type { Digest } from "../checks/digest.ts";
 import { lockOf } from "../locks/lock-facts.ts";
 import { digestRecord } from "../locks/lock-rows.ts";
 import type { Item } from "./item.ts";

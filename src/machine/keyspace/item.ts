@@ -1,12 +1,12 @@
 /** A key with its value and expiry. For a simple lock, this object is the entire lock. */
 import { present } from "../../base/assert.ts";
-import type { ClientIdentity } from "../../base/client-identity.ts";
-import type { HeapItem } from "../../base/heap.ts";
-import { NOT_IN_HEAP } from "../../base/heap.ts";
+import type { ClientIdentity } from "../../base/identity/client-identity.ts";
+import type { HeapItem } from "../../base/collections/heap.ts";
+import { NOT_IN_HEAP } from "../../base/collections/heap.ts";
 import type { Millis } from "../../base/ids.ts";
 import { encodeHolds } from "../locks/libraries/collection-hold.ts";
-import { COPY, rowFormat } from "../row-fields.ts";
-import { NOT_STORED } from "../row-ledger.ts";
+import { COPY, rowFormat } from "../checkpoint/row-fields.ts";
+import { NOT_STORED } from "../checkpoint/row-ledger.ts";
 import { Hash } from "./hash.ts";
 import type { Content } from "./value-type.ts";
 import type { ContentType } from "./value-decoder.ts";

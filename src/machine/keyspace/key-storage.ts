@@ -1,5 +1,5 @@
 /** The private state that the keyspace shares with its trackers. */
-import type { RowLedger } from "../row-ledger.ts";
+import type { RowLedger } from "../checkpoint/row-ledger.ts";
 import type { Database } from "./database.ts";
 import type { Leftovers } from "./leftovers.ts";
 import type { PerDatabase } from "./per-database.ts";

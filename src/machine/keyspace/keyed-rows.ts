@@ -4,7 +4,7 @@
  * The slot index costs a CRC and several cache misses for every insertion and removal. Most locks are released soon, so
  * rows join it only after a while, or when it is searched. It is not replicated.
  */
-import { HASH_SLOTS, hashSlot } from "../../base/hash-slot.ts";
+import { HASH_SLOTS, hashSlot } from "../../base/slots/hash-slot.ts";
 import type { HashSlot } from "../../base/ids.ts";
 import { RowList } from "./row-list.ts";
 

@@ -1,6 +1,6 @@
 /** A database's index of the hashes whose fields can expire. */
-import type { HeapItem } from "../../base/heap.ts";
-import { Heap, NOT_IN_HEAP } from "../../base/heap.ts";
+import type { HeapItem } from "../../base/collections/heap.ts";
+import { Heap, NOT_IN_HEAP } from "../../base/collections/heap.ts";
 import type { Millis } from "../../base/ids.ts";
 import type { FieldLeases } from "./field-leases.ts";
 import type { Item } from "./item.ts";

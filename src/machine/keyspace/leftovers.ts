@@ -6,8 +6,8 @@
  */
 import { STATE_DATABASES } from "../../base/limits.ts";
 import { lockOf } from "../locks/lock-facts.ts";
-import type { RowLedger } from "../row-ledger.ts";
-import { NOT_STORED } from "../row-ledger.ts";
+import type { RowLedger } from "../checkpoint/row-ledger.ts";
+import { NOT_STORED } from "../checkpoint/row-ledger.ts";
 import type { Item } from "./item.ts";
 import type { RowList } from "./row-list.ts";
 

@@ -1,5 +1,5 @@
 /** The list data type. */
-import { ChunkedList } from "../../base/chunked-list.ts";
+import { ChunkedList } from "../../base/collections/chunked-list.ts";
 import { ELEMENT_OVERHEAD_BYTES, LIST_SCANNED_MAX } from "../../base/limits.ts";
 import type { ErrorReply } from "../../base/reply.ts";
 import { LIST_SCAN_TOO_LONG } from "../error-replies.ts";

@@ -1,5 +1,5 @@
 /** The set data type. Members are kept in insertion order. */
-import { ChunkedList } from "../../base/chunked-list.ts";
+import { ChunkedList } from "../../base/collections/chunked-list.ts";
 import { ELEMENT_OVERHEAD_BYTES } from "../../base/limits.ts";
 import type { Content, ContentChange } from "./value-type.ts";
 import { parseInteger } from "./integers.ts";

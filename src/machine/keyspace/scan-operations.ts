@@ -1,5 +1,5 @@
 /** The apply functions of SCAN, KEYS, DBSIZE, RANDOMKEY, FLUSHDB and FLUSHALL, which work on whole databases. */
-import { keySlot } from "../../base/key-slots.ts";
+import { keySlot } from "../../base/slots/key-slots.ts";
 import { DATABASES } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
 import { OK } from "../../base/reply.ts";

@@ -1,6 +1,6 @@
 /** The number of keys in each hash slot of one database. These counts are not replicated. */
-import type { SlotRange } from "../../base/hash-slot.ts";
-import { hashSlot } from "../../base/hash-slot.ts";
+import type { SlotRange } from "../../base/slots/hash-slot.ts";
+import { hashSlot } from "../../base/slots/hash-slot.ts";
 
 export interface KeyCounts {
   readonly keys: number;

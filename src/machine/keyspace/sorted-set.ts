@@ -1,5 +1,5 @@
 /** The sorted set data type. Members are ordered by score, and then by their bytes. */
-import { ChunkedList } from "../../base/chunked-list.ts";
+import { ChunkedList } from "../../base/collections/chunked-list.ts";
 import { ELEMENT_OVERHEAD_BYTES } from "../../base/limits.ts";
 import type { CollectionHolds } from "../locks/libraries/collection-hold.ts";
 import type { Content, ContentChange } from "./value-type.ts";

@@ -1,4 +1,4 @@
-/** Derives each tenant's limits within one group from the tenant records; see `machine/tenants.ts`. */
+/** Derives each tenant's limits within one group from the tenant records; see `machine/access/tenants.ts`. */
 import type { Ownership } from "../moves/ownership.ts";
 import type { Database } from "./database.ts";
 import { Hash } from "./hash.ts";

@@ -4,7 +4,7 @@
  * Records are undone in reverse order. They reference removed items instead of copying them, so even undoing
  * FLUSHALL is cheap.
  */
-import type { ClientIdentity } from "../../base/client-identity.ts";
+import type { ClientIdentity } from "../../base/identity/client-identity.ts";
 import type { Millis } from "../../base/ids.ts";
 import type { Database } from "./database.ts";
 import type { Item } from "./item.ts";

@@ -2,7 +2,7 @@
 import { assert } from "../../base/assert.ts";
 import type { EventRecorder } from "../event-recorder.ts";
 import type { Outbox } from "../history/outbox.ts";
-import { NOT_STORED } from "../row-ledger.ts";
+import { NOT_STORED } from "../checkpoint/row-ledger.ts";
 import type { KeyStorage } from "./key-storage.ts";
 import type { TenantQuotas } from "./tenant-quotas.ts";
 import type { UndoJournal, UndoRecord } from "./undo-journal.ts";

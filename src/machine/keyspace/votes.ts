@@ -4,7 +4,7 @@
  * The Redlock port of each node shows its own database, and a client holds a lock once a majority of its ports has its
  * key. A *vote* is such a key: a string with a lease.
  */
-import type { ClientIdentity } from "../../base/client-identity.ts";
+import type { ClientIdentity } from "../../base/identity/client-identity.ts";
 import type { Millis } from "../../base/ids.ts";
 import { DATABASES } from "../../base/limits.ts";
 import type { Ending } from "../locks/keyspace-port.ts";

@@ -3,13 +3,13 @@
  * have been lost, for example after a leader change.
  */
 import type { Millis } from "../../base/ids.ts";
-import type { KeySlot } from "../../base/key-slots.ts";
+import type { KeySlot } from "../../base/slots/key-slots.ts";
 import { PEER_BODY_SPLIT_BYTES } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { Operation, OperationOf } from "../operation.ts";
 import { idOfCopy, requestOf } from "../receipts/wait-record.ts";
-import { replyBytes } from "../reply-content.ts";
+import { replyBytes } from "../replies/reply-content.ts";
 import type { Grant } from "./grant.ts";
 import { grantOf, grantReply, grantsReply } from "./grant.ts";
 import type { LockWithdrawOperation } from "./lock-operation.ts";

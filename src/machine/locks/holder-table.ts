@@ -6,8 +6,8 @@ import {
   LOCK_RECORD_OVERHEAD_BYTES,
   LOCK_SESSION_OVERHEAD_BYTES,
 } from "../../base/limits.ts";
-import type { RowLedger } from "../row-ledger.ts";
-import { NOT_STORED } from "../row-ledger.ts";
+import type { RowLedger } from "../checkpoint/row-ledger.ts";
+import { NOT_STORED } from "../checkpoint/row-ledger.ts";
 import { PerDatabase } from "../keyspace/per-database.ts";
 import { earlier } from "./lock-facts.ts";
 import type { KeyspacePort } from "./keyspace-port.ts";

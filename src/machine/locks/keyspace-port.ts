@@ -1,5 +1,5 @@
 /** The part of the keyspace that the lock tables use. */
-import type { ClientIdentity } from "../../base/client-identity.ts";
+import type { ClientIdentity } from "../../base/identity/client-identity.ts";
 import type { Millis, WallMillis } from "../../base/ids.ts";
 import type { EventRecorder } from "../event-recorder.ts";
 import type { Outbox } from "../history/outbox.ts";

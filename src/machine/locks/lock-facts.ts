@@ -1,5 +1,5 @@
 /** Pure helper functions on lock records. */
-import type { ClientIdentity } from "../../base/client-identity.ts";
+import type { ClientIdentity } from "../../base/identity/client-identity.ts";
 import type { Millis } from "../../base/ids.ts";
 import { LOCK_RECORD_OVERHEAD_BYTES } from "../../base/limits.ts";
 import type { Item } from "../keyspace/item.ts";

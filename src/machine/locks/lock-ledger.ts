@@ -2,11 +2,11 @@
  * Bookkeeping that all lock records share: row ids, the deadline heap, dirty rows for the next checkpoint, memory use
  * and undo steps.
  */
-import { Heap } from "../../base/heap.ts";
+import { Heap } from "../../base/collections/heap.ts";
 import type { Millis } from "../../base/ids.ts";
 import { CLEAN } from "../keyspace/item.ts";
-import type { RowLedger } from "../row-ledger.ts";
-import { NOT_STORED } from "../row-ledger.ts";
+import type { RowLedger } from "../checkpoint/row-ledger.ts";
+import { NOT_STORED } from "../checkpoint/row-ledger.ts";
 import type { KeyspacePort } from "./keyspace-port.ts";
 import type { LockRecord } from "./lock-records.ts";
 import { endsBefore } from "./lock-records.ts";

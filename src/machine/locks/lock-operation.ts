@@ -1,5 +1,5 @@
 /** The types of lock operations, which `operations/locks.ts` and `operations/lock-reads.ts` define. */
-import type { ClientIdentity } from "../../base/client-identity.ts";
+import type { ClientIdentity } from "../../base/identity/client-identity.ts";
 import type { Operation, OperationOf } from "../operation.ts";
 
 /** The mode decides which holders can share a lock. It is stored as its index, so add new modes at the end. */

@@ -11,13 +11,13 @@
  * These classes only hold data, and the `*-table.ts` files change it. Each record is a row in checkpoints (see
  * `lock-rows.ts`), and is in the deadline heap if it has a deadline.
  */
-import type { ClientIdentity } from "../../base/client-identity.ts";
-import type { HeapItem } from "../../base/heap.ts";
-import { NOT_IN_HEAP } from "../../base/heap.ts";
+import type { ClientIdentity } from "../../base/identity/client-identity.ts";
+import type { HeapItem } from "../../base/collections/heap.ts";
+import { NOT_IN_HEAP } from "../../base/collections/heap.ts";
 import type { Millis, NodeId } from "../../base/ids.ts";
 import type { Item, ItemLock } from "../keyspace/item.ts";
 import { CLEAN } from "../keyspace/item.ts";
-import { NOT_STORED } from "../row-ledger.ts";
+import { NOT_STORED } from "../checkpoint/row-ledger.ts";
 import type { Acquisition, LockMode, LockPolicy } from "./lock-operation.ts";
 import type { SortedWaiters } from "./wait-queue.ts";
 

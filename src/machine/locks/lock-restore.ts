@@ -3,8 +3,8 @@
  * precede the rows that it refers to. The records are therefore created first, and linked when all rows have been read.
  */
 import type { Keyspace } from "../keyspace/keyspace.ts";
-import type { RowLedger } from "../row-ledger.ts";
-import { NOT_STORED } from "../row-ledger.ts";
+import type { RowLedger } from "../checkpoint/row-ledger.ts";
+import { NOT_STORED } from "../checkpoint/row-ledger.ts";
 import { ElementAnswer } from "./pops/element-answers.ts";
 import { POP_TERMS } from "./pops/elements.ts";
 import { Holder, NO_OPTIONS, SequenceRecord, Session, Ticket } from "./lock-records.ts";

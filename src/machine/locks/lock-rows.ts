@@ -4,10 +4,10 @@
  */
 import { assert } from "../../base/assert.ts";
 import { DATABASES, STATE_DATABASES } from "../../base/limits.ts";
-import type { Digest } from "../digest.ts";
-import { COPY, rowFormat } from "../row-fields.ts";
-import type { RowFields } from "../row-fields.ts";
-import { markOf } from "../row-ledger.ts";
+import type { Digest } from "../checks/digest.ts";
+import { COPY, rowFormat } from "../checkpoint/row-fields.ts";
+import type { RowFields } from "../checkpoint/row-fields.ts";
+import { markOf } from "../checkpoint/row-ledger.ts";
 import { ElementAnswer } from "./pops/element-answers.ts";
 import { inOrder } from "./lock-facts.ts";
 import { LOCK_MODES, LOCK_POLICIES } from "./lock-operation.ts";

@@ -12,14 +12,14 @@ import {
   LOCK_FLUSH_EVENTS_MAX,
 } from "../../base/limits.ts";
 import type { Millis } from "../../base/ids.ts";
-import { KeyMap } from "../../base/key-map.ts";
-import { SortedList } from "../../base/sorted-list.ts";
+import { KeyMap } from "../../base/collections/key-map.ts";
+import { SortedList } from "../../base/collections/sorted-list.ts";
 import type { Item } from "../keyspace/item.ts";
 import { KeyedRows } from "../keyspace/keyed-rows.ts";
 import { PerDatabase } from "../keyspace/per-database.ts";
 import { promoteSuccessor, successorOf } from "../old-data/provisional-holds.ts";
-import type { RowLedger } from "../row-ledger.ts";
-import { NOT_STORED } from "../row-ledger.ts";
+import type { RowLedger } from "../checkpoint/row-ledger.ts";
+import { NOT_STORED } from "../checkpoint/row-ledger.ts";
 import { findPlace, isFirst, isVacant } from "./polling/find-place.ts";
 import { HolderTable } from "./holder-table.ts";
 import {

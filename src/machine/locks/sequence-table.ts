@@ -5,7 +5,7 @@
  * skipped: that request may still arrive, so the record stays as a *tombstone* until its deadline.
  */
 import { present } from "../../base/assert.ts";
-import { namespaceOf } from "../../base/key-slots.ts";
+import { namespaceOf } from "../../base/slots/key-slots.ts";
 import {
   LOCK_SEQUENCE_OVERHEAD_BYTES,
   SEQUENCE_KEPT_MS,
@@ -13,8 +13,8 @@ import {
   SEQUENCE_TOMBSTONES_MEMORY_SHARE,
   SEQUENCES_PER_HOLD_MAX,
 } from "../../base/limits.ts";
-import { NameMap } from "../../base/name-map.ts";
-import { SortedList } from "../../base/sorted-list.ts";
+import { NameMap } from "../../base/collections/name-map.ts";
+import { SortedList } from "../../base/collections/sorted-list.ts";
 import { PerDatabase } from "../keyspace/per-database.ts";
 import { BucketIndex } from "../moves/bucket-index.ts";
 import { formatToken } from "./format-token.ts";

@@ -1,7 +1,7 @@
 /** Manages the sessions that hold or wait for something in this group, and their lists of holders and waiters. */
 import { present } from "../../base/assert.ts";
 import type { Millis, NodeId } from "../../base/ids.ts";
-import { KeyMap } from "../../base/key-map.ts";
+import { KeyMap } from "../../base/collections/key-map.ts";
 import { LOCK_SESSION_OVERHEAD_BYTES } from "../../base/limits.ts";
 import { RowList } from "../keyspace/row-list.ts";
 import type { LockLedger } from "./lock-ledger.ts";

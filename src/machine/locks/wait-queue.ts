@@ -1,6 +1,6 @@
 /** The queue of waiters for one lock, in the order in which they are granted. */
 import { LOCK_PRIORITY_AGE_MS } from "../../base/limits.ts";
-import { SortedList } from "../../base/sorted-list.ts";
+import { SortedList } from "../../base/collections/sorted-list.ts";
 import type { Millis } from "../../base/ids.ts";
 import type { LockPolicy } from "./lock-operation.ts";
 

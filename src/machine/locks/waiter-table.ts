@@ -1,6 +1,6 @@
 /** Manages waiters: adds them to the queues of their locks, removes them, and accounts for their memory. */
 import { assert, present } from "../../base/assert.ts";
-import { KeyMap } from "../../base/key-map.ts";
+import { KeyMap } from "../../base/collections/key-map.ts";
 import {
   LOCK_HOLDER_OVERHEAD_BYTES,
   LOCK_RECORD_OVERHEAD_BYTES,

@@ -2,8 +2,8 @@
  * Indexes records by the slot buckets of their keys. Unlike `KeyedRows`, it allows several keys per record. The index
  * is built on first use, and is not part of the replicated state.
  */
-import type { KeySlot } from "../../base/key-slots.ts";
-import { keySlot, namespaceOf } from "../../base/key-slots.ts";
+import type { KeySlot } from "../../base/slots/key-slots.ts";
+import { keySlot, namespaceOf } from "../../base/slots/key-slots.ts";
 import { BUCKET_SLOTS } from "../keyspace/keyed-rows.ts";
 
 export function bucketOf(slot: KeySlot): number {

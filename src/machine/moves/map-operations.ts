@@ -1,14 +1,14 @@
 /** Builds and applies the operations that change or read the cluster map, which group 0 stores. */
 import type { Reply } from "../../base/reply.ts";
-import type { ActionNote, ClusterMap, MapChange } from "../cluster-map.ts";
-import { changedMap, decodeMap } from "../cluster-map.ts";
+import type { ActionNote, ClusterMap, MapChange } from "../cluster/cluster-map.ts";
+import { changedMap, decodeMap } from "../cluster/cluster-map.ts";
 import { mapRefusal } from "../error-replies.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
-import type { PreferenceChange } from "../leader-preference.ts";
-import { changedPreference, preferenceOf } from "../leader-preference.ts";
+import type { PreferenceChange } from "../cluster/leader-preference.ts";
+import { changedPreference, preferenceOf } from "../cluster/leader-preference.ts";
 import type { Operation } from "../operation.ts";
-import type { PlacementChange, PlacementEdit } from "../placement.ts";
-import { changedPlacement, placementVersion } from "../placement.ts";
+import type { PlacementChange, PlacementEdit } from "../cluster/placement.ts";
+import { changedPlacement, placementVersion } from "../cluster/placement.ts";
 import { mapChangeError, placementError, withoutForeign } from "../split/rules.ts";
 
 export function changeMapOperation(change: MapChange): Operation {

@@ -2,11 +2,11 @@
  * Tracks the key slots that a group owns at the current point of its log, and the batches of slots (packets) that it
  * has sent and received.
  */
-import { HASH_SLOTS, slotsOfGroup } from "../../base/hash-slot.ts";
+import { HASH_SLOTS, slotsOfGroup } from "../../base/slots/hash-slot.ts";
 import type { GroupId, Millis, LogIndex } from "../../base/ids.ts";
-import type { EncodedSlots } from "../../base/key-slots.ts";
-import { keySlot, KeySlots, namespaceOf } from "../../base/key-slots.ts";
-import type { Documents } from "../documents.ts";
+import type { EncodedSlots } from "../../base/slots/key-slots.ts";
+import { keySlot, KeySlots, namespaceOf } from "../../base/slots/key-slots.ts";
+import type { Documents } from "../checkpoint/documents.ts";
 
 /** A batch of slots that has left the group, and whose transfer has been neither completed nor undone yet. */
 export interface Outgoing {

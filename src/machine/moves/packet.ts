@@ -3,15 +3,15 @@
  * source's state and the destination's log, so every later release must be able to read it.
  */
 import type { Millis, WallMillis } from "../../base/ids.ts";
-import type { EncodedSlots } from "../../base/key-slots.ts";
+import type { EncodedSlots } from "../../base/slots/key-slots.ts";
 import type { HistorySettings } from "../history/settings.ts";
 import type { StoredHorizons } from "../receipts/horizons.ts";
 import type { KeyMarks } from "../receipts/key-marks.ts";
 import type { WaitRecord } from "../receipts/wait-record.ts";
 import type { MovedFreeze } from "../restore/restore-state.ts";
-import type { RowFields, RowFormat } from "../row-fields.ts";
-import type { StateRow } from "../state.ts";
-import { ROW_FORMATS } from "../state.ts";
+import type { RowFields, RowFormat } from "../checkpoint/row-fields.ts";
+import type { StateRow } from "../checkpoint/state.ts";
+import { ROW_FORMATS } from "../checkpoint/state.ts";
 import type { SlotHistory } from "../watch/arrivals.ts";
 
 /** The rows that belong to keys, and the sessions that those rows refer to. */

@@ -1,7 +1,7 @@
 /** Finds the records in given key slots, and the slots that must move together. It changes no state. */
-import { HASH_SLOTS } from "../../base/hash-slot.ts";
-import type { KeySlot, KeySlots } from "../../base/key-slots.ts";
-import { databasesOf, keySlot, NAMESPACES } from "../../base/key-slots.ts";
+import { HASH_SLOTS } from "../../base/slots/hash-slot.ts";
+import type { KeySlot, KeySlots } from "../../base/slots/key-slots.ts";
+import { databasesOf, keySlot, NAMESPACES } from "../../base/slots/key-slots.ts";
 import type { Item } from "../keyspace/item.ts";
 import { prefetch } from "../keyspace/item.ts";
 import { BUCKET_SLOTS } from "../keyspace/keyed-rows.ts";

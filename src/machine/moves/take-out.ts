@@ -2,8 +2,8 @@
  * Removes key slots from a group and returns their rows, for transfer to another group. No hold or wait ends, so no
  * client is notified.
  */
-import type { KeySlot } from "../../base/key-slots.ts";
-import { KeySlots } from "../../base/key-slots.ts";
+import type { KeySlot } from "../../base/slots/key-slots.ts";
+import { KeySlots } from "../../base/slots/key-slots.ts";
 import { PACKET_BYTES, PACKET_BYTES_MAX, PACKET_ROWS, PACKET_ROWS_MAX } from "../../base/limits.ts";
 import { Item, toItemRow } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";

@@ -6,8 +6,8 @@
  * Logs contain these names, property names and array positions, so none of them may change.
  */
 import type { Millis, NodeId } from "../../base/ids.ts";
-import type { EncodedSlots, KeySlot } from "../../base/key-slots.ts";
-import { KeySlots } from "../../base/key-slots.ts";
+import type { EncodedSlots, KeySlot } from "../../base/slots/key-slots.ts";
+import { KeySlots } from "../../base/slots/key-slots.ts";
 import type { CommandOperation, Operation, OperationOf } from "../operation.ts";
 import { POP_COMMAND } from "./pop-arguments.ts";
 

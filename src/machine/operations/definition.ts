@@ -12,7 +12,7 @@
  * the fields of a released operation.
  */
 import { assert } from "../../base/assert.ts";
-import type { ByteReader, ByteWriter } from "../../base/bytes.ts";
+import type { ByteReader, ByteWriter } from "../../base/encoding/bytes.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type {
@@ -21,8 +21,8 @@ import type {
   ScriptLoadOperation,
   TransactionOperation,
 } from "../operation.ts";
-import type { ReplyWindows } from "../reply-window.ts";
-import type { Script } from "../script-cache.ts";
+import type { ReplyWindows } from "../replies/reply-window.ts";
+import type { Script } from "../script/script-cache.ts";
 import type { MachineCommands } from "../script/port.ts";
 import type { Fields, ValuesOf } from "./fields.ts";
 import type { RecordField } from "./record.ts";

@@ -4,7 +4,7 @@
  *
  * Stored logs depend on these encodings, so they never change. Strings hold one character per byte.
  */
-import type { ByteReader, ByteWriter } from "../../base/bytes.ts";
+import type { ByteReader, ByteWriter } from "../../base/encoding/bytes.ts";
 import {
   readDb,
   readFlag,
@@ -16,7 +16,7 @@ import {
   writeOptionalNode,
   writeTexts,
   writeWord,
-} from "../../base/fields.ts";
+} from "../../base/encoding/fields.ts";
 import {
   KEY_BYTES_MAX,
   OPERATION_BYTES_MAX,

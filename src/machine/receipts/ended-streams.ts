@@ -2,7 +2,7 @@
  * Cancels the named waits of streams whose connections have ended. Only the agent knows which replies it has delivered,
  * so it names the streams. Their random IDs are the authority: no command reveals them, and no password is needed.
  */
-import type { EndedStream } from "../../base/command-name.ts";
+import type { EndedStream } from "../../base/identity/command-name.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { OperationOf } from "../operation.ts";
 import type { MachineCommands } from "../script/port.ts";

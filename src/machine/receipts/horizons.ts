@@ -4,11 +4,11 @@
  *
  * Horizons never decrease. They are stored in the document `receipt-horizons`.
  */
-import type { CommandName } from "../../base/command-name.ts";
+import type { CommandName } from "../../base/identity/command-name.ts";
 import type { WallMillis } from "../../base/ids.ts";
-import { KeySlots } from "../../base/key-slots.ts";
+import { KeySlots } from "../../base/slots/key-slots.ts";
 import { RECEIPT_HORIZONS_BYTES_MAX, RECEIPT_KEPT_MS } from "../../base/limits.ts";
-import type { Documents } from "../documents.ts";
+import type { Documents } from "../checkpoint/documents.ts";
 import type { KeyMarks } from "./key-marks.ts";
 import { someSlot } from "./key-marks.ts";
 

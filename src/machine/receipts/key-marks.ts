@@ -6,8 +6,8 @@
  * The slot decides where a receipt moves. The hash tells keys of one slot apart, and 0 matches every key of the slot. A
  * collision can only cause a needless rejection. Checkpoints contain marks, so this format never changes.
  */
-import type { KeySlot } from "../../base/key-slots.ts";
-import { keySlot } from "../../base/key-slots.ts";
+import type { KeySlot } from "../../base/slots/key-slots.ts";
+import { keySlot } from "../../base/slots/key-slots.ts";
 
 /** A latin1 string. It is empty for an operation without keys. */
 export type KeyMarks = string;

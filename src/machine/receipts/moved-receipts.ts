@@ -7,11 +7,11 @@
  * A packet is JSON that every later release must be able to read.
  */
 import type { Millis } from "../../base/ids.ts";
-import type { KeySlots } from "../../base/key-slots.ts";
+import type { KeySlots } from "../../base/slots/key-slots.ts";
 import type { Reply } from "../../base/reply.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { MovedReceipt, MovedReceipts } from "../moves/packet.ts";
-import { decodeError } from "../result-encoding.ts";
+import { decodeError } from "../replies/result-encoding.ts";
 import { someSlot } from "./key-marks.ts";
 import type { ReceiptContents } from "./receipt.ts";
 import { hasWaiter } from "./receipt.ts";

@@ -2,7 +2,7 @@
  * Stores the receipts of one group. A receipt ends when its stream releases it, when it expires, or when the memory for
  * receipts is full. The last two raise the horizon of its user [S1].
  */
-import type { CommandName } from "../../base/command-name.ts";
+import type { CommandName } from "../../base/identity/command-name.ts";
 import type { Millis, WallMillis } from "../../base/ids.ts";
 import {
   EXPIRED_PER_ENTRY_MAX,
@@ -11,11 +11,11 @@ import {
   RECEIPTS_MEMORY_SHARE,
 } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
-import type { Documents } from "../documents.ts";
+import type { Documents } from "../checkpoint/documents.ts";
 import type { Entry } from "../entry.ts";
 import { RowList } from "../keyspace/row-list.ts";
-import type { RowLedger } from "../row-ledger.ts";
-import { NOT_STORED } from "../row-ledger.ts";
+import type { RowLedger } from "../checkpoint/row-ledger.ts";
+import { NOT_STORED } from "../checkpoint/row-ledger.ts";
 import { Horizons } from "./horizons.ts";
 import { MARK_BYTES } from "./key-marks.ts";
 import type { CommandId, Receipt, ReceiptContents, ReceiptRow, WaitReceipt } from "./receipt.ts";

@@ -1,5 +1,5 @@
 /** A receipt: the stored reply to one named write, and its checkpoint row. */
-import type { CommandName } from "../../base/command-name.ts";
+import type { CommandName } from "../../base/identity/command-name.ts";
 import type { Millis } from "../../base/ids.ts";
 import {
   RECEIPT_OVERHEAD_BYTES,
@@ -8,11 +8,11 @@ import {
 } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
 import { isError } from "../../base/reply.ts";
-import type { Digest } from "../digest.ts";
-import type { StoredReply } from "../reply-content.ts";
-import { digestReply, replyBytes } from "../reply-content.ts";
-import { COPY, rowFormat } from "../row-fields.ts";
-import { markOf } from "../row-ledger.ts";
+import type { Digest } from "../checks/digest.ts";
+import type { StoredReply } from "../replies/reply-content.ts";
+import { digestReply, replyBytes } from "../replies/reply-content.ts";
+import { COPY, rowFormat } from "../checkpoint/row-fields.ts";
+import { markOf } from "../checkpoint/row-ledger.ts";
 import type { KeyMarks } from "./key-marks.ts";
 import type { WaitRecord } from "./wait-record.ts";
 import { idOfCopy, WAIT_FIELDS } from "./wait-record.ts";

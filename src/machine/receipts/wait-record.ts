@@ -1,7 +1,7 @@
 /** The part of a receipt that lets a lock request or a blocking pop continue on another node. See `README.md`. */
 import type { Millis, NodeId } from "../../base/ids.ts";
-import type { KeySlot } from "../../base/key-slots.ts";
-import type { RowFields } from "../row-fields.ts";
+import type { KeySlot } from "../../base/slots/key-slots.ts";
+import type { RowFields } from "../checkpoint/row-fields.ts";
 
 /**
  * A request is `undone` if nothing of its effect is left, so that a later copy may run again. The states are stored by

@@ -15,10 +15,10 @@ import { CONTENTS } from "../keyspace/value-decoder.ts";
 import { grantLock, setGrantLease } from "../locks/grant.ts";
 import { isRecordDatabase, isRedlockDatabase, isTenantDatabase } from "../namespace.ts";
 import type { OperationHost } from "../operations/definition.ts";
-import { COMMON } from "../script-cache.ts";
+import { COMMON } from "../script/script-cache.ts";
 import { bytesOf } from "../state-bytes.ts";
-import { findTenant, writeTenant } from "../tenants.ts";
-import { findUser, writeUser } from "../users.ts";
+import { findTenant, writeTenant } from "../access/tenants.ts";
+import { findUser, writeUser } from "../access/users.ts";
 import type { LoadedKey, LoadedRecord } from "./fields.ts";
 import { loadedRecord, TTL_MS_MAX } from "./fields.ts";
 

@@ -6,10 +6,10 @@
  * stale, so reads and renewals are rejected too: they could confirm a lock that has since had another owner.
  */
 import type { Millis } from "../../base/ids.ts";
-import type { KeySlot } from "../../base/key-slots.ts";
-import { KeySlots, namespaceOf } from "../../base/key-slots.ts";
+import type { KeySlot } from "../../base/slots/key-slots.ts";
+import { KeySlots, namespaceOf } from "../../base/slots/key-slots.ts";
 import type { ErrorReply } from "../../base/reply.ts";
-import type { Documents } from "../documents.ts";
+import type { Documents } from "../checkpoint/documents.ts";
 import { SLOTS_LOADING, slotsFrozen } from "../error-replies.ts";
 import type { CounterFloor } from "./fields.ts";
 import { MERGED_FREEZE_MS } from "./fields.ts";

@@ -5,12 +5,12 @@
  * recreates it empty. The databases without a tenant count as a tenant that always stays.
  */
 import type { GroupId, NodeId } from "../../base/ids.ts";
-import { KeySlots } from "../../base/key-slots.ts";
+import { KeySlots } from "../../base/slots/key-slots.ts";
 import type { ErrorReply } from "../../base/reply.ts";
-import type { ClusterMap, MapChange } from "../cluster-map.ts";
-import { isAbandoned } from "../cluster-map.ts";
+import type { ClusterMap, MapChange } from "../cluster/cluster-map.ts";
+import { isAbandoned } from "../cluster/cluster-map.ts";
 import { wrongCluster } from "../error-replies.ts";
-import type { PlacementEdit } from "../placement.ts";
+import type { PlacementEdit } from "../cluster/placement.ts";
 import {
   foreignNamespaces,
   foreignParts,

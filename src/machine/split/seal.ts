@@ -5,9 +5,9 @@
  * restore one that was lifted.
  */
 import type { GroupId, LogIndex } from "../../base/ids.ts";
-import { KeySlots } from "../../base/key-slots.ts";
+import { KeySlots } from "../../base/slots/key-slots.ts";
 import type { Reply } from "../../base/reply.ts";
-import type { ClusterMap } from "../cluster-map.ts";
+import type { ClusterMap } from "../cluster/cluster-map.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { Seal } from "../moves/ownership.ts";
 import type { Operation } from "../operation.ts";

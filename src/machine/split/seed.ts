@@ -3,23 +3,23 @@
  * have it. Each of them applies it to an empty state machine, so all of them get the same state.
  */
 import type { Millis, LogIndex, WallMillis } from "../../base/ids.ts";
-import { KeySlots, namespaceOf } from "../../base/key-slots.ts";
+import { KeySlots, namespaceOf } from "../../base/slots/key-slots.ts";
 import type { Reply } from "../../base/reply.ts";
 import { OK } from "../../base/reply.ts";
-import type { ClusterMap, FoundingMember } from "../cluster-map.ts";
+import type { ClusterMap, FoundingMember } from "../cluster/cluster-map.ts";
 import type { Entry } from "../entry.ts";
 import { NO_ORIGINS } from "../entry.ts";
 import { mapRefusal } from "../error-replies.ts";
 import { historyAfterSplit } from "../history/settings.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
-import { heldLevelOf, setLevelHold } from "../level-hold.ts";
+import { heldLevelOf, setLevelHold } from "../cluster/level-hold.ts";
 import type { OwnershipFacts } from "../moves/ownership.ts";
 import type { OperationHost } from "../operations/definition.ts";
-import type { Script } from "../script-cache.ts";
-import { COMMON } from "../script-cache.ts";
-import { raisedStepLimit, setStepLimit } from "../step-limit.ts";
-import { findTenant, tenantNames, writeTenant } from "../tenants.ts";
-import { findUser, userNames, writeUser } from "../users.ts";
+import type { Script } from "../script/script-cache.ts";
+import { COMMON } from "../script/script-cache.ts";
+import { raisedStepLimit, setStepLimit } from "../script/step-limit.ts";
+import { findTenant, tenantNames, writeTenant } from "../access/tenants.ts";
+import { findUser, userNames, writeUser } from "../access/users.ts";
 import { foreignNameError } from "./rules.ts";
 import { foreignNamespaces } from "./sides.ts";
 

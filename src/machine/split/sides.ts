@@ -1,8 +1,8 @@
 /** Reads from the cluster map which nodes, groups and slots are on each side of a split, see `cluster/split/README.md`. */
 import type { GroupId, NodeId } from "../../base/ids.ts";
-import { KeySlots } from "../../base/key-slots.ts";
-import type { ClusterMap, ForeignPart } from "../cluster-map.ts";
-import { foundedGroups, isAbandoned } from "../cluster-map.ts";
+import { KeySlots } from "../../base/slots/key-slots.ts";
+import type { ClusterMap, ForeignPart } from "../cluster/cluster-map.ts";
+import { foundedGroups, isAbandoned } from "../cluster/cluster-map.ts";
 
 const NO_PARTS: readonly ForeignPart[] = [];
 

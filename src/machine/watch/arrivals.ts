@@ -1,8 +1,8 @@
 /** Lists the latest arrivals of slots in a group, because its deletion log lacks what happened to them elsewhere. */
 import type { GroupId } from "../../base/ids.ts";
-import type { KeySlot } from "../../base/key-slots.ts";
-import { KeySlots } from "../../base/key-slots.ts";
-import type { Documents } from "../documents.ts";
+import type { KeySlot } from "../../base/slots/key-slots.ts";
+import { KeySlots } from "../../base/slots/key-slots.ts";
+import type { Documents } from "../checkpoint/documents.ts";
 
 /** The limits of the list, which a checkpoint writes as a whole. The newest arrival is always kept. */
 const ARRIVALS_MAX = 256;

@@ -5,14 +5,14 @@
  * of its database. The log grows only at its end, so a checkpoint writes little more than the new marks. When the log
  * is full, the database with the most marks loses its oldest ones, so a busy tenant cannot displace a quiet one.
  */
-import type { KeySlots } from "../../base/key-slots.ts";
+import type { KeySlots } from "../../base/slots/key-slots.ts";
 import { DELETIONS_KEPT_MAX, GROUP_DELETIONS_KEPT_MIN } from "../../base/limits.ts";
-import type { Digest } from "../digest.ts";
+import type { Digest } from "../checks/digest.ts";
 import type { Ownership } from "../moves/ownership.ts";
 import { decodeMarks, encodeMark, MARK_BYTES, slotOfMark } from "../receipts/key-marks.ts";
-import { rowFormat } from "../row-fields.ts";
-import type { RowLedger } from "../row-ledger.ts";
-import { markOf, NOT_STORED } from "../row-ledger.ts";
+import { rowFormat } from "../checkpoint/row-fields.ts";
+import type { RowLedger } from "../checkpoint/row-ledger.ts";
+import { markOf, NOT_STORED } from "../checkpoint/row-ledger.ts";
 
 /** The marks in one checkpoint row. */
 const CHUNK_MARKS = 256;

@@ -7,10 +7,10 @@
  * [W2] A version survives one move of its slot, unless the source has deleted a key of the moved slots since the WATCH.
  *      EXEC itself moves slots to join its keys, so an idle cluster would otherwise abort transactions.
  */
-import type { KeySlot, KeySlots } from "../../base/key-slots.ts";
-import { databasesOf } from "../../base/key-slots.ts";
+import type { KeySlot, KeySlots } from "../../base/slots/key-slots.ts";
+import { databasesOf } from "../../base/slots/key-slots.ts";
 import { FLUSH_DELETIONS_MAX, REDLOCK_LOCKS_DATABASE } from "../../base/limits.ts";
-import type { Documents } from "../documents.ts";
+import type { Documents } from "../checkpoint/documents.ts";
 import { FEATURES } from "../feature-level.ts";
 import type { Database } from "../keyspace/database.ts";
 import type { Item } from "../keyspace/item.ts";
@@ -19,7 +19,7 @@ import type { Ownership } from "../moves/ownership.ts";
 import { isRecordDatabase } from "../namespace.ts";
 import type { WatchedKey } from "../operation.ts";
 import { markOfKey, slotOfMark } from "../receipts/key-marks.ts";
-import type { RowLedger } from "../row-ledger.ts";
+import type { RowLedger } from "../checkpoint/row-ledger.ts";
 import type { Positions, SlotHistory } from "./arrivals.ts";
 import { Arrivals } from "./arrivals.ts";
 import { DeletionLog } from "./deletion-log.ts";

@@ -10,9 +10,9 @@
  * older filter. Such a batch is used only up to the log index that was known to be committed when the filter changed.
  * The rest is read again with the new filter.
  */
-import { backOff } from "../../base/backoff.ts";
+import { backOff } from "../../base/scheduling/backoff.ts";
 import type { GroupId, NodeId, LogIndex } from "../../base/ids.ts";
-import { KeySlots } from "../../base/key-slots.ts";
+import { KeySlots } from "../../base/slots/key-slots.ts";
 import type { PeerContext } from "../../group/context.ts";
 import type { KeyWitness } from "../../group/key-witness.ts";
 import { STAGES } from "../../group/subscriptions.ts";

@@ -3,9 +3,9 @@ import type { Reply } from "../../base/reply.ts";
 import type { Viewer } from "../../commands/access/visibility.ts";
 import type { LockSession } from "../../router/lock-session.ts";
 import type { RoutedSink } from "../../router/lane.ts";
-import type { Blocker } from "../connection-input.ts";
+import type { Blocker } from "../connections/connection-input.ts";
 import type { ConnectionStream } from "../streams/connection-stream.ts";
-import type { Frame } from "../subscriber.ts";
+import type { Frame } from "../messages/subscriber.ts";
 
 export interface LockConnection {
   readonly session: Viewer & {

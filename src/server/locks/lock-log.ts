@@ -7,7 +7,7 @@
  * the lock for that owner. This also covers scripts, which receive the owner as an argument.
  */
 import type { Millis } from "../../base/ids.ts";
-import { NameMap } from "../../base/name-map.ts";
+import { NameMap } from "../../base/collections/name-map.ts";
 import type { Clock, Scheduler } from "../../base/ports.ts";
 import type { Reply } from "../../base/reply.ts";
 import { isError } from "../../base/reply.ts";

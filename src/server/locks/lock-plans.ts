@@ -4,7 +4,7 @@
  * A command that may wait blocks its connection, as BLPOP does in Redis: later commands run only after it has replied.
  */
 import { unreachable } from "../../base/assert.ts";
-import { gather } from "../../base/gather.ts";
+import { gather } from "../../base/scheduling/gather.ts";
 import type { Reply } from "../../base/reply.ts";
 import type { LockPlan } from "../../commands/plan.ts";
 import type { LockPort } from "../../commands/server-port.ts";
@@ -18,7 +18,7 @@ import type { WatchPlan } from "../../router/lock-watch.ts";
 import { LockWatch } from "../../router/lock-watch.ts";
 import { TicketWait } from "../../router/ticket-wait.ts";
 import type { NodeCore } from "../../core/node-core.ts";
-import type { Connection } from "../connection.ts";
+import type { Connection } from "../connections/connection.ts";
 import * as errors from "../error-replies.ts";
 import type { LockConnection } from "./lock-connection.ts";
 import type { LockLog } from "./lock-log.ts";

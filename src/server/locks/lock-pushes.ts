@@ -13,7 +13,7 @@ import type { EventSource } from "../../group/subscriptions.ts";
 import { shownDatabase } from "../../machine/namespace.ts";
 import type { LockSession } from "../../router/lock-session.ts";
 import type { LockConnection } from "./lock-connection.ts";
-import { Frame } from "../subscriber.ts";
+import { Frame } from "../messages/subscriber.ts";
 
 const KINDS = ["expired", "broken", "lost", "revoked"] as const;
 

@@ -7,7 +7,7 @@
  */
 import { present } from "../../base/assert.ts";
 import { EXPIRE_MS_MAX, SCRIPTS_KNOWN_MAX } from "../../base/limits.ts";
-import { NameSet } from "../../base/name-map.ts";
+import { NameSet } from "../../base/collections/name-map.ts";
 import type { Reply } from "../../base/reply.ts";
 import { OK } from "../../base/reply.ts";
 import type { SetOperation } from "../../machine/operation.ts";

@@ -1,10 +1,10 @@
 /** What a `Connection` tells its stream, if it comes through an agent. */
-import type { CommandName } from "../../base/command-name.ts";
+import type { CommandName } from "../../base/identity/command-name.ts";
 import type { Millis } from "../../base/ids.ts";
 import type { Reply } from "../../base/reply.ts";
 import type { Command } from "../../commands/table.ts";
 import type { LockSession } from "../../router/lock-session.ts";
-import type { Message } from "../subscriber.ts";
+import type { Message } from "../messages/subscriber.ts";
 import type { StreamSocket } from "./stream-socket.ts";
 
 export interface StreamCommand {

@@ -1,5 +1,5 @@
 /** Measures whether this node reaches its leaders, with reads that take the same path as those of clients. */
-import { gather } from "../../base/gather.ts";
+import { gather } from "../../base/scheduling/gather.ts";
 import type { Millis } from "../../base/ids.ts";
 import { isError } from "../../base/reply.ts";
 import type { NodeCore } from "../../core/node-core.ts";

@@ -1,8 +1,8 @@
 /** A position in the events of every group. A subscriber has received all messages up to its cursor. */
-import { ByteReader, ByteWriter } from "../../base/bytes.ts";
+import { ByteReader, ByteWriter } from "../../base/encoding/bytes.ts";
 import type { GroupId, LogIndex } from "../../base/ids.ts";
 import { GROUPS_MAX } from "../../base/limits.ts";
-import type { MessageOrigin } from "../subscriber.ts";
+import type { MessageOrigin } from "../messages/subscriber.ts";
 
 interface Place {
   readonly index: LogIndex;

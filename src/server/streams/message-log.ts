@@ -4,14 +4,14 @@
  */
 import type { Millis } from "../../base/ids.ts";
 import { REPLAY_BYTES_MAX, REPLAY_MS } from "../../base/limits.ts";
-import { NameMap } from "../../base/name-map.ts";
+import { NameMap } from "../../base/collections/name-map.ts";
 import { matchesChannel } from "../../commands/redis/pubsub.ts";
 import type { NodeCore } from "../../core/node-core.ts";
 import { startedIndex } from "../../group/summary.ts";
 import type { MessageEvent } from "../../machine/events.ts";
 import { bareName, ownerOf } from "../../machine/namespace.ts";
-import type { SubscriptionKind } from "../pubsub.ts";
-import { Frame } from "../subscriber.ts";
+import type { SubscriptionKind } from "../messages/pubsub.ts";
+import { Frame } from "../messages/subscriber.ts";
 import { MessageCursor } from "./message-cursor.ts";
 
 /** The memory of a kept message, without its channel and text. */

@@ -6,7 +6,7 @@ import type { Millis, WallMillis } from "../../base/ids.ts";
 import type { Scheduler } from "../../base/ports.ts";
 import { hasTrait } from "../../commands/traits.ts";
 import { UNDECIDED_IN_TIME } from "../../group/error-replies.ts";
-import type { Connection } from "../connection.ts";
+import type { Connection } from "../connections/connection.ts";
 import { RESENT_TOO_LATE } from "../error-replies.ts";
 
 /** Even an overdue request gets this long, so that a working node returns its real result. */

@@ -1,8 +1,8 @@
 /** Gives a subscribed stream each message of the logs exactly once, also across a move [S5]. */
 import { tenantOf } from "../../machine/namespace.ts";
-import type { Connection } from "../connection.ts";
-import type { PubSub } from "../pubsub.ts";
-import type { MessageOrigin } from "../subscriber.ts";
+import type { Connection } from "../connections/connection.ts";
+import type { PubSub } from "../messages/pubsub.ts";
+import type { MessageOrigin } from "../messages/subscriber.ts";
 import type { MessageCursor } from "./message-cursor.ts";
 import type { MessageLog } from "./message-log.ts";
 

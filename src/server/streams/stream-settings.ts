@@ -2,10 +2,10 @@
 import type { Login, OpenFrame } from "../../agent/frames.ts";
 import { present } from "../../base/assert.ts";
 import { isSubscriber } from "../../commands/redis/pubsub.ts";
-import type { Connection } from "../connection.ts";
-import type { PubSub } from "../pubsub.ts";
-import type { Message } from "../subscriber.ts";
-import { Frame } from "../subscriber.ts";
+import type { Connection } from "../connections/connection.ts";
+import type { PubSub } from "../messages/pubsub.ts";
+import type { Message } from "../messages/subscriber.ts";
+import { Frame } from "../messages/subscriber.ts";
 import { MessageCursor } from "./message-cursor.ts";
 import type { MessageLog } from "./message-log.ts";
 import { StreamMessages } from "./stream-messages.ts";

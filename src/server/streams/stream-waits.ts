@@ -1,10 +1,10 @@
 /** The named waits of one stream on this node: its lock requests, blocking pops and LOCK.WATCH. */
 import type { OpenFrame } from "../../agent/frames.ts";
-import type { CommandName } from "../../base/command-name.ts";
+import type { CommandName } from "../../base/identity/command-name.ts";
 import type { Millis, WallMillis } from "../../base/ids.ts";
 import { streamSessionId } from "../../machine/locks/stream-session.ts";
 import { LockSession } from "../../router/lock-session.ts";
-import type { Connection } from "../connection.ts";
+import type { Connection } from "../connections/connection.ts";
 import { HASHES } from "../hashes.ts";
 import type { LockPushes } from "../locks/lock-pushes.ts";
 

@@ -11,7 +11,7 @@ import type { Delivery, TenantMeter } from "../../group/tenant-meter.ts";
 import { workKind } from "../../group/tenant-meter.ts";
 import { tenantOf } from "../../machine/namespace.ts";
 import { isHeavy as isHeavyOperation } from "../../machine/operations/heavy.ts";
-import type { Connection } from "../connection.ts";
+import type { Connection } from "../connections/connection.ts";
 import { CommandQueue } from "./command-queue.ts";
 import { DeliveryQueue } from "./delivery-queue.ts";
 import type { Command } from "./estimates.ts";

@@ -3,8 +3,8 @@ import type { TenantPort } from "../../commands/server-port.ts";
 import type { FlowStatistics, StoredUsage, TenantUsage } from "../../commands/statistics.ts";
 import type { Catalog } from "../../group/catalog.ts";
 import type { EventSource } from "../../group/subscriptions.ts";
-import type { TenantRecord } from "../../machine/tenants.ts";
-import { databaseOf } from "../../machine/tenants.ts";
+import type { TenantRecord } from "../../machine/access/tenants.ts";
+import { databaseOf } from "../../machine/access/tenants.ts";
 import type { TenantTraffic } from "./tenant-traffic.ts";
 
 type TenantSource = Pick<Catalog, "tenant" | "tenantNames">;

@@ -1,8 +1,8 @@
 /** A cluster in which groups are abandoned. Nodes 1 to 3 host groups 0 and 2, and nodes 4 to 6 host group 1. */
 import * as assert from "uvu/assert";
-import { groupOfKey } from "../../../src/base/hash-slot.ts";
+import { groupOfKey } from "../../../src/base/slots/hash-slot.ts";
 import type { GroupId, NodeId } from "../../../src/base/ids.ts";
-import { keySlot, KeySlots } from "../../../src/base/key-slots.ts";
+import { keySlot, KeySlots } from "../../../src/base/slots/key-slots.ts";
 import type { MapReply, Reply } from "../../../src/base/reply.ts";
 import { isError, OK } from "../../../src/base/reply.ts";
 import { moveOperation } from "../../../src/machine/moves/move-steps.ts";

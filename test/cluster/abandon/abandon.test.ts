@@ -2,7 +2,7 @@
 // runner: slow
 import * as assert from "uvu/assert";
 import type { GroupId } from "../../../src/base/ids.ts";
-import { keySlot, KeySlots } from "../../../src/base/key-slots.ts";
+import { keySlot, KeySlots } from "../../../src/base/slots/key-slots.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { isError, OK } from "../../../src/base/reply.ts";
 import { Keyspace } from "../../../src/machine/keyspace/keyspace.ts";

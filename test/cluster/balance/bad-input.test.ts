@@ -2,7 +2,7 @@
 // runner: slow
 import * as assert from "uvu/assert";
 import { isError, OK } from "../../../src/base/reply.ts";
-import { hostsOf } from "../../../src/machine/placement.ts";
+import { hostsOf } from "../../../src/machine/cluster/placement.ts";
 import { mset } from "../../machine/machine-fixture.ts";
 import { textOf } from "../../replica/cluster-world.ts";
 import { Answer, get, setNx } from "../../replica/world.ts";

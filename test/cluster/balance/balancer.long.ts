@@ -1,6 +1,6 @@
 /** Longer runs of the balancer on whole nodes, in virtual time. */
 import * as assert from "uvu/assert";
-import { hashSlot } from "../../../src/base/hash-slot.ts";
+import { hashSlot } from "../../../src/base/slots/hash-slot.ts";
 import { OK } from "../../../src/base/reply.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import type { ClusterWorld } from "../../replica/cluster-world.ts";

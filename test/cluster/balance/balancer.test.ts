@@ -3,7 +3,7 @@
 import * as assert from "uvu/assert";
 import { OK } from "../../../src/base/reply.ts";
 import { spreadLeaders } from "../../../src/cluster/leaders/spread-leaders.ts";
-import { hostsOf, isDraining } from "../../../src/machine/placement.ts";
+import { hostsOf, isDraining } from "../../../src/machine/cluster/placement.ts";
 import { ClusterWorld, textOf } from "../../replica/cluster-world.ts";
 import { suite } from "../../support/suite.ts";
 import {

@@ -1,6 +1,6 @@
 /** Sampling of a leader's requests. */
 import * as assert from "uvu/assert";
-import { keySlot } from "../../../src/base/key-slots.ts";
+import { keySlot } from "../../../src/base/slots/key-slots.ts";
 import { sum } from "../../../src/cluster/balance/cluster-state.ts";
 import { DEFAULT_TIMINGS } from "../../../src/group/timings.ts";
 import type { Operation } from "../../../src/machine/operation.ts";

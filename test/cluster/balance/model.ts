@@ -3,10 +3,10 @@
  * slots arrive at once, and load reports are random samples of a workload.
  */
 import * as assert from "uvu/assert";
-import { HASH_SLOTS } from "../../../src/base/hash-slot.ts";
+import { HASH_SLOTS } from "../../../src/base/slots/hash-slot.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
-import type { KeySlot } from "../../../src/base/key-slots.ts";
-import { KeySlots } from "../../../src/base/key-slots.ts";
+import type { KeySlot } from "../../../src/base/slots/key-slots.ts";
+import { KeySlots } from "../../../src/base/slots/key-slots.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import type { ClusterState, Step } from "../../../src/cluster/balance/cluster-state.ts";
 import { sum } from "../../../src/cluster/balance/cluster-state.ts";
@@ -15,10 +15,14 @@ import { planNext } from "../../../src/cluster/balance/plan.ts";
 import type { LoadReport, SlotLink } from "../../../src/group/load-report.ts";
 import { LOAD_SAMPLES } from "../../../src/group/load-report.ts";
 import { DEFAULT_TIMINGS, WINDOW_INTERVALS } from "../../../src/group/timings.ts";
-import type { ActionNote, ClusterMap, MapChange } from "../../../src/machine/cluster-map.ts";
-import { changedMap, decodeMap, foundedGroups } from "../../../src/machine/cluster-map.ts";
-import type { PlacementEdit } from "../../../src/machine/placement.ts";
-import { changedPlacement, hostsOf } from "../../../src/machine/placement.ts";
+import type {
+  ActionNote,
+  ClusterMap,
+  MapChange,
+} from "../../../src/machine/cluster/cluster-map.ts";
+import { changedMap, decodeMap, foundedGroups } from "../../../src/machine/cluster/cluster-map.ts";
+import type { PlacementEdit } from "../../../src/machine/cluster/placement.ts";
+import { changedPlacement, hostsOf } from "../../../src/machine/cluster/placement.ts";
 import { isSplitEdit } from "../../../src/machine/split/steps.ts";
 
 export const MINUTE = 60_000;

@@ -1,13 +1,13 @@
 /** The balancer's planning functions, against a model of a cluster. `BALANCE_SEEDS` sets the number of random cases. */
 // runner: slow
 import * as assert from "uvu/assert";
-import { HASH_SLOTS } from "../../../src/base/hash-slot.ts";
-import { KeySlots } from "../../../src/base/key-slots.ts";
+import { HASH_SLOTS } from "../../../src/base/slots/hash-slot.ts";
+import { KeySlots } from "../../../src/base/slots/key-slots.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import { planNext } from "../../../src/cluster/balance/plan.ts";
 import { replacementOutlook, zoneConflicts } from "../../../src/cluster/balance/repairs.ts";
 import { removalError } from "../../../src/cluster/members/drains.ts";
-import { hostsOf } from "../../../src/machine/placement.ts";
+import { hostsOf } from "../../../src/machine/cluster/placement.ts";
 import { suite } from "../../support/suite.ts";
 import type { Part } from "./model.ts";
 import { even, MINUTE, Model } from "./model.ts";

@@ -1,7 +1,7 @@
 /** On a single node, impossible moves are rejected or fail with a reason, and lose no data. */
 import * as assert from "uvu/assert";
 import { fillLocks } from "../../../bench/fill.ts";
-import { hashSlot } from "../../../src/base/hash-slot.ts";
+import { hashSlot } from "../../../src/base/slots/hash-slot.ts";
 import { PACKET_ROWS_MAX } from "../../../src/base/limits.ts";
 import { beginMove, followMove, groupOf, groupsOf, keyIn, move } from "../../support/moves.ts";
 import { movesOf, openGroups, taken, textOf, untilSlots, type Words } from "../../support/moves.ts";

@@ -1,11 +1,11 @@
 /** Helpers for tests of clusters with placement. Balancing is off, so only the test edits the map. */
 import * as assert from "uvu/assert";
-import { ByteWriter } from "../../../src/base/bytes.ts";
+import { ByteWriter } from "../../../src/base/encoding/bytes.ts";
 import type { GroupId, NodeId } from "../../../src/base/ids.ts";
 import { isError, OK } from "../../../src/base/reply.ts";
 import { placementOperation } from "../../../src/machine/moves/map-operations.ts";
-import type { PlacementEdit } from "../../../src/machine/placement.ts";
-import { hostsOf } from "../../../src/machine/placement.ts";
+import type { PlacementEdit } from "../../../src/machine/cluster/placement.ts";
+import { hostsOf } from "../../../src/machine/cluster/placement.ts";
 import { encodePeerBody } from "../../../src/wire/peer-codec.ts";
 import type { PeerMessage } from "../../../src/wire/peer-messages.ts";
 import type { ClusterOptions, TestNode } from "../../replica/cluster-world.ts";

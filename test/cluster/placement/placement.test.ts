@@ -8,13 +8,13 @@ import {
   placementOperation,
 } from "../../../src/machine/moves/map-operations.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
-import type { PlacementEdit } from "../../../src/machine/placement.ts";
+import type { PlacementEdit } from "../../../src/machine/cluster/placement.ts";
 import {
   hostsOf,
   placementVersion,
   recentActions,
   zoneOf,
-} from "../../../src/machine/placement.ts";
+} from "../../../src/machine/cluster/placement.ts";
 import { ClusterWorld, textOf } from "../../replica/cluster-world.ts";
 import { get, setNx } from "../../replica/world.ts";
 import { suite } from "../../support/suite.ts";

@@ -7,7 +7,7 @@ import { isError, OK } from "../../../src/base/reply.ts";
 import { mergeOk } from "../../../src/commands/plans.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import { isWrite } from "../../../src/machine/operations/table.ts";
-import { databaseOf } from "../../../src/machine/tenants.ts";
+import { databaseOf } from "../../../src/machine/access/tenants.ts";
 import type { ClusterOptions, ClusterWorld } from "../../replica/cluster-world.ts";
 import { textOf } from "../../replica/cluster-world.ts";
 import { Answer, setNx } from "../../replica/world.ts";

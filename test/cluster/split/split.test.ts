@@ -1,10 +1,10 @@
 /** Cluster splits in virtual time: the steps, nodes that fail along the way, and bad input. */
 // runner: slow
 import * as assert from "uvu/assert";
-import { KeySlots, namespaceOf } from "../../../src/base/key-slots.ts";
+import { KeySlots, namespaceOf } from "../../../src/base/slots/key-slots.ts";
 import { OK } from "../../../src/base/reply.ts";
 import type { Reply } from "../../../src/base/reply.ts";
-import type { MapChange } from "../../../src/machine/cluster-map.ts";
+import type { MapChange } from "../../../src/machine/cluster/cluster-map.ts";
 import { changeMapOperation } from "../../../src/machine/moves/map-operations.ts";
 import { departureOf, moveOperation } from "../../../src/machine/moves/move-steps.ts";
 import { CatchUp } from "../../../src/server/catch-up.ts";

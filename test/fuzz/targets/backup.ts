@@ -8,7 +8,7 @@ import type { RestorePort } from "../../../src/backup/restore-driver.ts";
 import { runSteps } from "../../../src/backup/restore-driver.ts";
 import { planRestore } from "../../../src/backup/restore-plan.ts";
 import { restoreSteps } from "../../../src/backup/restore-steps.ts";
-import { ByteWriter } from "../../../src/base/bytes.ts";
+import { ByteWriter } from "../../../src/base/encoding/bytes.ts";
 import { copySummary } from "../../../src/cli/backup/summary.ts";
 import { writeOperation } from "../../../src/machine/operations/table.ts";
 import { HASHES } from "../../../src/server/hashes.ts";

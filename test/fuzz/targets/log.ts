@@ -1,6 +1,6 @@
 /** Log segments and their entries. Each input is read as both. */
 import fc from "fast-check";
-import { ByteWriter } from "../../../src/base/bytes.ts";
+import { ByteWriter } from "../../../src/base/encoding/bytes.ts";
 import { encodeMembers } from "../../../src/paxos/members.ts";
 import {
   readSegment,

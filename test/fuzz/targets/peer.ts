@@ -4,7 +4,7 @@
  */
 import fc from "fast-check";
 import { assert } from "../../../src/base/assert.ts";
-import { ByteWriter } from "../../../src/base/bytes.ts";
+import { ByteWriter } from "../../../src/base/encoding/bytes.ts";
 import { PeerReports } from "../../../src/group/peer-reports.ts";
 import { frameHeader, FrameReader } from "../../../src/transport/frame.ts";
 import { HandshakeReader } from "../../../src/transport/handshake.ts";

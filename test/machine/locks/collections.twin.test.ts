@@ -4,7 +4,7 @@
  */
 // runner: slow
 import * as assert from "uvu/assert";
-import { KeySlots, keySlot } from "../../../src/base/key-slots.ts";
+import { KeySlots, keySlot } from "../../../src/base/slots/key-slots.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import type { MapReply, Reply } from "../../../src/base/reply.ts";
 import { isError } from "../../../src/base/reply.ts";

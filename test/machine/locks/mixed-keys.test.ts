@@ -5,7 +5,7 @@
  */
 // runner: slow
 import * as assert from "uvu/assert";
-import { KeySlots, keySlot } from "../../../src/base/key-slots.ts";
+import { KeySlots, keySlot } from "../../../src/base/slots/key-slots.ts";
 import { DATABASES, VALUE_BYTES_MAX } from "../../../src/base/limits.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import type { Reply } from "../../../src/base/reply.ts";

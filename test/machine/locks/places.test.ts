@@ -2,7 +2,7 @@
 import * as assert from "uvu/assert";
 import { NX_PLACE_KEPT_MS, NX_TURN_MS_MAX, VALUE_BYTES_MAX } from "../../../src/base/limits.ts";
 import { isError, OK } from "../../../src/base/reply.ts";
-import { isQueued } from "../../../src/machine/results.ts";
+import { isQueued } from "../../../src/machine/replies/results.ts";
 import { suite } from "../../support/suite.ts";
 import { askingAll, field, permits, SHARED, WAIT, withOptions } from "./lock-rig.ts";
 import { runFleet } from "./polling-fleet.ts";

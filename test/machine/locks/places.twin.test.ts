@@ -7,7 +7,7 @@ import type {
   LockAcquireAllOperation,
   LockAcquireOperation,
 } from "../../../src/machine/locks/lock-operation.ts";
-import { isCall } from "../../../src/machine/results.ts";
+import { isCall } from "../../../src/machine/replies/results.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import { suite } from "../../support/suite.ts";
 import { Comparison } from "../../twin/lock-comparison.ts";

@@ -2,7 +2,7 @@
 import { Prng } from "../../../src/base/prng.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import type { LockAcquireOperation } from "../../../src/machine/locks/lock-operation.ts";
-import { isCall, isQueued } from "../../../src/machine/results.ts";
+import { isCall, isQueued } from "../../../src/machine/replies/results.ts";
 import { attempt, PollingRig } from "./polling-rig.ts";
 
 export interface Fleet {

@@ -1,5 +1,5 @@
 /** Groups whose slots are moved by hand, step by step. */
-import { KeySlots } from "../../../src/base/key-slots.ts";
+import { KeySlots } from "../../../src/base/slots/key-slots.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { machineCommands } from "../../../src/commands/machine-commands.ts";
 import type { MachineOptions } from "../../../src/machine/machine.ts";

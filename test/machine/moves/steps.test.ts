@@ -1,6 +1,6 @@
 /** The steps of a slot move between groups: the transferred data, and each step's reply. */
 import * as assert from "uvu/assert";
-import { keySlot, KeySlots, namespaceOf } from "../../../src/base/key-slots.ts";
+import { keySlot, KeySlots, namespaceOf } from "../../../src/base/slots/key-slots.ts";
 import {
   FIRST_TENANT_DATABASE,
   MOVES_PAUSE_MS,
@@ -15,7 +15,7 @@ import { lookUpOperation, requestStates } from "../../../src/machine/locks/find-
 import { ticketId } from "../../../src/machine/locks/tickets/ticket-id.ts";
 import { guarded } from "../../../src/machine/moves/guard.ts";
 import { moveOperation, REFUSED, TAKEN } from "../../../src/machine/moves/move-steps.ts";
-import { isMoved } from "../../../src/machine/results.ts";
+import { isMoved } from "../../../src/machine/replies/results.ts";
 import { decodeStateRow, encodeStateRow } from "../../../src/wire/state-codec.ts";
 import { released } from "../../support/golden.ts";
 import { suite } from "../../support/suite.ts";

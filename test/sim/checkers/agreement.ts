@@ -6,7 +6,7 @@
  * - [P3] A committed value is on a majority of disks, in one ballot.
  * - [P6] Between restarts, a node commits each log index once, in order.
  */
-import { ByteWriter } from "../../../src/base/bytes.ts";
+import { ByteWriter } from "../../../src/base/encoding/bytes.ts";
 import type { Ballot, GroupId, NodeId, LogIndex } from "../../../src/base/ids.ts";
 import type { Checker, Step } from "./checker.ts";
 import { Violation } from "./checker.ts";

@@ -4,7 +4,7 @@
  * check the whole history at the end. A bug in one checker need not affect the others.
  */
 import type { Ballot, GroupId, NodeId, LogIndex } from "../../../src/base/ids.ts";
-import type { KeySlots } from "../../../src/base/key-slots.ts";
+import type { KeySlots } from "../../../src/base/slots/key-slots.ts";
 import type { Commit, DropMark } from "../../../src/base/ports.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import type { Entry } from "../../../src/machine/entry.ts";

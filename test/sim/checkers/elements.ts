@@ -7,7 +7,7 @@
  */
 import { present } from "../../../src/base/assert.ts";
 import type { GroupId, NodeId, LogIndex } from "../../../src/base/ids.ts";
-import { keySlot } from "../../../src/base/key-slots.ts";
+import { keySlot } from "../../../src/base/slots/key-slots.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { isError } from "../../../src/base/reply.ts";
 import type { LockOutcome } from "../../support/events.ts";

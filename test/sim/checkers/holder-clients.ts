@@ -2,8 +2,8 @@
  * Every lock event names a client that asked for the lock under that owner name. The events that end a hold come from
  * stored state, so this also covers restarts, snapshots and slot moves.
  */
-import type { ClientIdentity } from "../../../src/base/client-identity.ts";
-import { encodeClient } from "../../../src/base/client-identity.ts";
+import type { ClientIdentity } from "../../../src/base/identity/client-identity.ts";
+import { encodeClient } from "../../../src/base/identity/client-identity.ts";
 import { claimOf } from "../lock-history.ts";
 import type { Checker, Step } from "./checker.ts";
 import { Violation } from "./checker.ts";

@@ -2,9 +2,9 @@
  * Checks that a LOCK.LIST scan includes every lock that was held throughout the scan, even if its slot moved.
  * For a given owner, the held and queued locks must be listed correctly.
  */
-import { keySlot } from "../../../src/base/key-slots.ts";
+import { keySlot } from "../../../src/base/slots/key-slots.ts";
 import { guarded } from "../../../src/machine/moves/guard.ts";
-import { isMoved } from "../../../src/machine/results.ts";
+import { isMoved } from "../../../src/machine/replies/results.ts";
 import { fieldOf, isArray, isQueued } from "../lock-history.ts";
 import type { LockMachineTwin } from "../../twin/lock-machine.twin.ts";
 import type { Checker, Step } from "./checker.ts";

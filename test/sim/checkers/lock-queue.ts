@@ -12,7 +12,7 @@ import type { Reply } from "../../../src/base/reply.ts";
 import { isError } from "../../../src/base/reply.ts";
 import type { OperationOrigin } from "../../../src/machine/entry.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
-import { isMoved } from "../../../src/machine/results.ts";
+import { isMoved } from "../../../src/machine/replies/results.ts";
 import { isInternal } from "../../twin/internal-operations.ts";
 import { Difference, nameOf } from "../../twin/lock-comparison.ts";
 import { LockMachineTwin } from "../../twin/lock-machine.twin.ts";

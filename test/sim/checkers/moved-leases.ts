@@ -1,5 +1,5 @@
 /** Checks that a slot move never shortens the remaining lease of a key. */
-import { keySlot } from "../../../src/base/key-slots.ts";
+import { keySlot } from "../../../src/base/slots/key-slots.ts";
 import { slotsOf } from "../../../src/machine/operations/table.ts";
 import { isQueued } from "../lock-history.ts";
 import type { Checker, Step, Transfer } from "./checker.ts";

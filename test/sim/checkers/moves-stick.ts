@@ -4,10 +4,10 @@
  *
  * The check ends when the move is cancelled or fails, when its destination is closed, or when a newer move starts.
  */
-import { HASH_SLOTS } from "../../../src/base/hash-slot.ts";
+import { HASH_SLOTS } from "../../../src/base/slots/hash-slot.ts";
 import type { GroupId } from "../../../src/base/ids.ts";
-import { KeySlots } from "../../../src/base/key-slots.ts";
-import type { ClusterMap } from "../../../src/machine/cluster-map.ts";
+import { KeySlots } from "../../../src/base/slots/key-slots.ts";
+import type { ClusterMap } from "../../../src/machine/cluster/cluster-map.ts";
 import type { Tally } from "../tally.ts";
 import type { Checker, Step } from "./checker.ts";
 import { Violation } from "./checker.ts";

@@ -6,9 +6,9 @@
  * logged move steps and their replies, and the groups must agree. It also informs other checkers when keys
  * change groups.
  */
-import { slotsOfGroup } from "../../../src/base/hash-slot.ts";
+import { slotsOfGroup } from "../../../src/base/slots/hash-slot.ts";
 import type { GroupId, LogIndex } from "../../../src/base/ids.ts";
-import { KeySlots } from "../../../src/base/key-slots.ts";
+import { KeySlots } from "../../../src/base/slots/key-slots.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { isError } from "../../../src/base/reply.ts";
 import type { Machine } from "../../../src/machine/machine.ts";
@@ -18,7 +18,7 @@ import { slotsOf } from "../../../src/machine/operations/table.ts";
 import type { Packet } from "../../../src/machine/moves/packet.ts";
 import { decodePacket } from "../../../src/machine/moves/packet.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
-import { isMoved } from "../../../src/machine/results.ts";
+import { isMoved } from "../../../src/machine/replies/results.ts";
 import type { Applied } from "../observe.ts";
 import type { Tally } from "../tally.ts";
 import type { Transfer } from "./checker.ts";

@@ -3,8 +3,8 @@
  * members in one cluster [X1]. No slot crosses a seal [X2]. Everything follows from the logs alone.
  */
 import type { GroupId, NodeId, LogIndex } from "../../../src/base/ids.ts";
-import type { KeySlots } from "../../../src/base/key-slots.ts";
-import type { ForeignPart } from "../../../src/machine/cluster-map.ts";
+import type { KeySlots } from "../../../src/base/slots/key-slots.ts";
+import type { ForeignPart } from "../../../src/machine/cluster/cluster-map.ts";
 import { slotsOfNamespaces } from "../../../src/machine/split/sides.ts";
 import type { Checker, Step } from "./checker.ts";
 import { Violation } from "./checker.ts";

@@ -2,7 +2,7 @@
  * Each sink holds exactly the lock events that the groups published, apart from gaps that the outbox has counted [H1].
  * Without gaps, every hold has one grant and one end, and every wait has one outcome.
  */
-import { describeClient } from "../../../src/base/client-identity.ts";
+import { describeClient } from "../../../src/base/identity/client-identity.ts";
 import type { HistoryEvent, OutboxView } from "../../../src/base/history-sink.ts";
 import { HISTORY_END_KINDS } from "../../../src/base/history-sink.ts";
 import type { GroupId, LogIndex } from "../../../src/base/ids.ts";

@@ -3,8 +3,8 @@
  * is frozen, so checkers also find locks in transit. All twins of a run share one numbering of tokens, rows
  * and waiters.
  */
-import type { KeySlots } from "../../../src/base/key-slots.ts";
-import { keySlot } from "../../../src/base/key-slots.ts";
+import type { KeySlots } from "../../../src/base/slots/key-slots.ts";
+import { keySlot } from "../../../src/base/slots/key-slots.ts";
 import { LockMachineTwin } from "../../twin/lock-machine.twin.ts";
 import type { TwinBond, TwinHolder, TwinSession, TwinState } from "../../twin/lock-state.twin.ts";
 

@@ -6,7 +6,7 @@ import type { NodeId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { isError, OK } from "../../../src/base/reply.ts";
-import { groupOfHashSlot, hashSlot } from "../../../src/base/hash-slot.ts";
+import { groupOfHashSlot, hashSlot } from "../../../src/base/slots/hash-slot.ts";
 import { NOBODY } from "../../../src/commands/lock/lock-acquire-options.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import { Lane, type RoutedSink } from "../../../src/router/lane.ts";

@@ -9,7 +9,7 @@ import type { GroupId, NodeId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { isError } from "../../../src/base/reply.ts";
-import { groupOfHashSlot, hashSlot } from "../../../src/base/hash-slot.ts";
+import { groupOfHashSlot, hashSlot } from "../../../src/base/slots/hash-slot.ts";
 import { NOBODY } from "../../../src/commands/lock/lock-acquire-options.ts";
 import { ticketText } from "../../../src/commands/lock/lock-ticket.ts";
 import type { LockMode, Sequence } from "../../../src/machine/locks/lock-operation.ts";

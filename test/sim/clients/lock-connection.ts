@@ -8,7 +8,7 @@ import type { LockSession } from "../../../src/router/lock-session.ts";
 import type { NodeCore } from "../../../src/core/node-core.ts";
 import type { ClientContext, RoutedSink } from "../../../src/router/lane.ts";
 import { Lane } from "../../../src/router/lane.ts";
-import type { Blocker } from "../../../src/server/connection-input.ts";
+import type { Blocker } from "../../../src/server/connections/connection-input.ts";
 import type { LockConnection } from "../../../src/server/locks/lock-connection.ts";
 import type { LockPlans } from "../../../src/server/locks/lock-plans.ts";
 import { identityOfConnection } from "../checkers/holder-clients.ts";

@@ -7,7 +7,7 @@
  */
 import { floorToken, leadMs } from "../../../src/backup/counter-floor.ts";
 import type { GroupId } from "../../../src/base/ids.ts";
-import { keySlot } from "../../../src/base/key-slots.ts";
+import { keySlot } from "../../../src/base/slots/key-slots.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { isError } from "../../../src/base/reply.ts";

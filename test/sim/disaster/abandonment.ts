@@ -6,7 +6,7 @@ import type { GroupId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import { REMOVE_SEVERAL } from "../../../src/commands/paxos/paxos-members.ts";
 import { pendingAbandons } from "../../../src/machine/abandon/records.ts";
-import { hostsOf } from "../../../src/machine/placement.ts";
+import { hostsOf } from "../../../src/machine/cluster/placement.ts";
 import { ownGroups } from "../../../src/machine/split/sides.ts";
 import type { RestoredLocks } from "../checkers/restored-locks.ts";
 import { Operator } from "../operator.ts";

@@ -1,10 +1,10 @@
 /** One cluster of a recovery run, with its own network, faults and slot moves. A restore replaces it with another. */
 import { assert } from "../../../src/base/assert.ts";
 import type { GroupId, NodeId, LogIndex } from "../../../src/base/ids.ts";
-import { KeySlots } from "../../../src/base/key-slots.ts";
+import { KeySlots } from "../../../src/base/slots/key-slots.ts";
 import type { Prng } from "../../../src/base/prng.ts";
-import type { ClusterMap } from "../../../src/machine/cluster-map.ts";
-import { decodeMap } from "../../../src/machine/cluster-map.ts";
+import type { ClusterMap } from "../../../src/machine/cluster/cluster-map.ts";
+import { decodeMap } from "../../../src/machine/cluster/cluster-map.ts";
 import type { Machine } from "../../../src/machine/machine.ts";
 import { foundingOwnership } from "../../../src/machine/moves/ownership.ts";
 import { ownGroups } from "../../../src/machine/split/sides.ts";

@@ -5,7 +5,7 @@
 import { FIRST_TENANT_DATABASE } from "../../../src/base/limits.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import type { Plan } from "../../../src/commands/plan.ts";
-import type { Connection } from "../../../src/server/connection.ts";
+import type { Connection } from "../../../src/server/connections/connection.ts";
 import { TenantTraffic } from "../../../src/server/tenants/tenant-traffic.ts";
 import { EventQueue } from "../event-queue.ts";
 

@@ -11,7 +11,7 @@
  * checksums detect flipped bits.
  */
 import { assert, present } from "../../../src/base/assert.ts";
-import { ByteWriter } from "../../../src/base/bytes.ts";
+import { ByteWriter } from "../../../src/base/encoding/bytes.ts";
 import type { Ballot, GroupId, NodeId, LogIndex } from "../../../src/base/ids.ts";
 import type {
   AcceptedRecord,

@@ -6,7 +6,7 @@
  * Each reading calls `onReading`, which lets the simulator stall the process at that point.
  */
 import type { Clock } from "../../../src/base/ports.ts";
-import { SuspendAwareClock } from "../../../src/base/suspend-aware-clock.ts";
+import { SuspendAwareClock } from "../../../src/base/scheduling/suspend-aware-clock.ts";
 import type { EventQueue } from "../event-queue.ts";
 
 const MILLION = 1_000_000;

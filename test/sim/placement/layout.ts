@@ -2,7 +2,7 @@
 import type { GroupId } from "../../../src/base/ids.ts";
 import type { NodeCore } from "../../../src/core/node-core.ts";
 import type { GroupSummary } from "../../../src/group/summary.ts";
-import { hostsOf } from "../../../src/machine/placement.ts";
+import { hostsOf } from "../../../src/machine/cluster/placement.ts";
 import type { SimNode } from "../sim-node.ts";
 
 /** Describes the first difference, or returns null. `nodes` are all nodes that have not left the cluster. */

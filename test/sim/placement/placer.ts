@@ -5,11 +5,11 @@
 import type { GroupId, NodeId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import { isError } from "../../../src/base/reply.ts";
-import type { ClusterMap } from "../../../src/machine/cluster-map.ts";
-import { foundedGroups } from "../../../src/machine/cluster-map.ts";
+import type { ClusterMap } from "../../../src/machine/cluster/cluster-map.ts";
+import { foundedGroups } from "../../../src/machine/cluster/cluster-map.ts";
 import { placementOperation } from "../../../src/machine/moves/map-operations.ts";
-import type { PlacementEdit } from "../../../src/machine/placement.ts";
-import { hostsOf, isBalancing } from "../../../src/machine/placement.ts";
+import type { PlacementEdit } from "../../../src/machine/cluster/placement.ts";
+import { hostsOf, isBalancing } from "../../../src/machine/cluster/placement.ts";
 import type { FaultInjector, FaultyWorld } from "../fault-injector.ts";
 import type { SimNode } from "../sim-node.ts";
 import { addressOf } from "../sim-node.ts";

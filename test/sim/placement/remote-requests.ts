@@ -5,7 +5,7 @@ import type { NodeCore } from "../../../src/core/node-core.ts";
 import type { Group } from "../../../src/group/group.ts";
 import type { ReplySink } from "../../../src/group/request.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
-import { isQueued } from "../../../src/machine/results.ts";
+import { isQueued } from "../../../src/machine/replies/results.ts";
 import { moveStepOf } from "../checkers/slot-owners.ts";
 import type { Count, Tally } from "../tally.ts";
 

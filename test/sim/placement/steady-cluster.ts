@@ -3,7 +3,7 @@
  * The balancer has its default settings. No history is kept, so that the run can last for a simulated hour.
  */
 import { IMBALANCE } from "../../../src/cluster/balance/slot-moves.ts";
-import { hostsOf, placementVersion } from "../../../src/machine/placement.ts";
+import { hostsOf, placementVersion } from "../../../src/machine/cluster/placement.ts";
 import { Violation } from "../checkers/checker.ts";
 import { GrowingCluster, MINUTE_US } from "./growing-cluster.ts";
 

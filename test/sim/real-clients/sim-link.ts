@@ -1,7 +1,7 @@
 /** A TCP connection between a real client and a simulated node. It delivers in order, but may stall or break. */
 import { EventEmitter } from "node:events";
 import type { Prng } from "../../../src/base/prng.ts";
-import type { Link, LinkEvents, RawReply } from "../../../src/client/link.ts";
+import type { Link, LinkEvents, RawReply } from "../../../src/client/connections/link.ts";
 import { isErrorReply, parseReply } from "../../../src/resp/reply-parser.ts";
 import type { EventQueue } from "../event-queue.ts";
 import type { SimProcess } from "../host/process.ts";

@@ -1,5 +1,5 @@
 /** One command of a simulated stream, and what became of its copies. */
-import type { CommandName } from "../../../src/base/command-name.ts";
+import type { CommandName } from "../../../src/base/identity/command-name.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { isError } from "../../../src/base/reply.ts";
 import { isUnknown } from "../../../src/group/reply-outcome.ts";

@@ -2,7 +2,7 @@
  * A stream's connection to one node. Its input arrives in order, but may stall for long, as it does on a frozen node. The
  * node notices late, or never, that the agent has left.
  */
-import type { CommandName } from "../../../src/base/command-name.ts";
+import type { CommandName } from "../../../src/base/identity/command-name.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import type { NodeCore } from "../../../src/core/node-core.ts";

@@ -2,8 +2,8 @@
  * A model of one stream of an agent. It sends pipelines, leaves its node at the slightest suspicion, and resends the
  * unanswered commands. It also repeats old commands at any time, which is harmless for those that it never releases [S2].
  */
-import type { CommandName } from "../../../src/base/command-name.ts";
-import { STREAM_ID_BYTES } from "../../../src/base/command-name.ts";
+import type { CommandName } from "../../../src/base/identity/command-name.ts";
+import { STREAM_ID_BYTES } from "../../../src/base/identity/command-name.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { isError } from "../../../src/base/reply.ts";

@@ -7,7 +7,7 @@ import type { Reply } from "../../../src/base/reply.ts";
 import { isError, OK } from "../../../src/base/reply.ts";
 import { mergeOk } from "../../../src/commands/plans.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
-import { databaseOf } from "../../../src/machine/tenants.ts";
+import { databaseOf } from "../../../src/machine/access/tenants.ts";
 import { Lane } from "../../../src/router/lane.ts";
 import { setNx } from "../../replica/world.ts";
 import { Violation } from "../checkers/checker.ts";

@@ -5,13 +5,13 @@
  * Once they have left, the ordinary clients and operators no longer use these nodes. Faults still hit them.
  */
 import type { GroupId, LogIndex } from "../../../src/base/ids.ts";
-import { KeySlots, namespaceOf } from "../../../src/base/key-slots.ts";
+import { KeySlots, namespaceOf } from "../../../src/base/slots/key-slots.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { MapReply, Reply } from "../../../src/base/reply.ts";
 import { isError } from "../../../src/base/reply.ts";
 import type { NodeCore } from "../../../src/core/node-core.ts";
-import type { ForeignPart } from "../../../src/machine/cluster-map.ts";
-import { decodeMap } from "../../../src/machine/cluster-map.ts";
+import type { ForeignPart } from "../../../src/machine/cluster/cluster-map.ts";
+import { decodeMap } from "../../../src/machine/cluster/cluster-map.ts";
 import { moveOperation } from "../../../src/machine/moves/move-steps.ts";
 import type { Step } from "../checkers/checker.ts";
 import { SplitSides } from "../checkers/split-sides.ts";

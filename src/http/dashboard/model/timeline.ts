@@ -1,6 +1,6 @@
 /** Turns the history of one lock into the lanes, bars and marks of its timeline. */
 import { briefOwner } from "../../../base/history-query.ts";
-import { groupBy } from "../../../base/group-by.ts";
+import { groupBy } from "../../../base/collections/group-by.ts";
 import {
   excludes,
   type HistoryAnswer,

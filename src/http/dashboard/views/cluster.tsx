@@ -1,6 +1,6 @@
 /** The Cluster view: nodes, groups with the placement of their replicas, load, slot moves and the balancer. */
 import type { VNode } from "preact";
-import { HASH_SLOTS } from "../../../base/hash-slot.ts";
+import { HASH_SLOTS } from "../../../base/slots/hash-slot.ts";
 import type { ClusterView, ViewGroup, ViewNode } from "../../../commands/paxos/cluster-view.ts";
 import { isBehind } from "../../../commands/paxos/tolerance.ts";
 import { get } from "../api.ts";

@@ -13,7 +13,7 @@
  * To compare all modes in the same way, a shared request counts as one of two permits, and an exclusive one as both.
  */
 import { LOCK_EDGES_LOOKED_MAX } from "../../../base/limits.ts";
-import { NameSet } from "../../../base/name-map.ts";
+import { NameSet } from "../../../base/collections/name-map.ts";
 import { limitOf } from "../grant.ts";
 import type { LockMode } from "../lock-operation.ts";
 import type { Holder, Lock, Waiter } from "../lock-records.ts";

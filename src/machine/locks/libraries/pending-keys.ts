@@ -1,5 +1,5 @@
 /** Holds one record for each key that the running operation has changed. A lock script changes one key, and needs no map. */
-import { NameMap } from "../../../base/name-map.ts";
+import { NameMap } from "../../../base/collections/name-map.ts";
 
 export class PendingKeys<T extends { readonly db: number; readonly key: string }> {
   /** True until the first {@link add} after {@link clear}. A getter would add a call to every request. */

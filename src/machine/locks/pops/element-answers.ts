@@ -11,8 +11,8 @@ import {
   LOCK_WAITER_OVERHEAD_BYTES,
 } from "../../../base/limits.ts";
 import type { Reply } from "../../../base/reply.ts";
-import type { StoredReply } from "../../reply-content.ts";
-import { replyBytes } from "../../reply-content.ts";
+import type { StoredReply } from "../../replies/reply-content.ts";
+import { replyBytes } from "../../replies/reply-content.ts";
 import type { LockLedger } from "../lock-ledger.ts";
 import { LockRecord } from "../lock-records.ts";
 import type { LockWithdrawOperation } from "../lock-operation.ts";

@@ -6,7 +6,7 @@ import {
   LOCK_TICKET_OVERHEAD_BYTES,
   LOCK_TICKETS_KEPT_MAX,
 } from "../../../base/limits.ts";
-import { SortedList } from "../../../base/sorted-list.ts";
+import { SortedList } from "../../../base/collections/sorted-list.ts";
 import { BucketIndex } from "../../moves/bucket-index.ts";
 import type { TicketFields, TicketState } from "../lock-records.ts";
 import type { KeyspacePort } from "../keyspace-port.ts";

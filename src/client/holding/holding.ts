@@ -1,0 +1,244 @@
+/** A held lock, or several that were acquired together. Connects the parts that keep the lock and detect its loss. */
+import { setMaxListeners } from "node:events";
+import type { Acquisition } from "../acquiring/acquisition.ts";
+import { within } from "../clock.ts";
+import {
+  quoted,
+  RefusedError,
+  RevokedError,
+  UnavailableError,
+  type LockLostError,
+} from "../errors.ts";
+import { HoldWatch } from "./hold-watch.ts";
+import { Lease, localDeadlineMs, type LeaseSpan } from "./lease.ts";
+import { LockRequest, type Granted } from "../acquiring/lock-request.ts";
+import { ModeChanges } from "./mode-changes.ts";
+import { checkLease } from "../options.ts";
+import { abandon, release } from "./release.ts";
+import { longestLease, renewAll } from "./renewal.ts";
+import type { Releasable } from "./run-while-held.ts";
+import { SessionKeeper } from "./session-keeper.ts";
+import { signalByClock, unlessAborted } from "../signals.ts";
+import { withdraw } from "../acquiring/withdraw.ts";
+
+/** The longest time that a caller waits for a release. */
+const RELEASE_MS_MAX = 10_000;
+
+export class Holding implements Releasable {
+  readonly keys: readonly string[];
+  readonly owner: string;
+  readonly isLeftAfterLoss: boolean;
+  /** Aborted with a `LockLostError` when the lock is lost. */
+  readonly signal: AbortSignal;
+  readonly modes: ModeChanges;
+  readonly #acquisition: Acquisition;
+  readonly #lost = new AbortController();
+  readonly #revoked = new AbortController();
+  /** Aborted when the lock is lost or released, which stops renewals and mode changes. */
+  readonly #ended = new AbortController();
+  readonly #lease: Lease;
+  readonly #keeper: SessionKeeper | null;
+  readonly #watch: HoldWatch;
+  #release: Promise<boolean> | null = null;
+
+  /** Acquires the lock. If that fails, whatever the request has left behind is removed in the background. */
+  static async acquire(acquisition: Acquisition): Promise<Holding> {
+    const { tools, settings } = acquisition;
+    const request = new LockRequest(acquisition, settings);
+    const granted = await request.run().catch((thrown: unknown) => {
+      abandon(acquisition, request);
+      throw thrown;
+    });
+    const holding = new Holding(acquisition, granted);
+    try {
+      tools.closing.throwIfAborted();
+      if (holding.#keeper !== null) await unlessAborted(holding.#keeper.confirmed, settings.signal);
+      holding.throwIfLost();
+      settings.signal?.throwIfAborted();
+      return holding;
+    } catch (thrown) {
+      holding.release().catch(() => undefined);
+      throw thrown;
+    }
+  }
+
+  private constructor(acquisition: Acquisition, granted: Granted) {
+    const { tools, keys, owner, settings } = acquisition;
+    acquisition.tokens = granted.tokens;
+    this.keys = keys;
+    this.owner = owner;
+    this.isLeftAfterLoss = settings.reentrant || acquisition.together;
+    this.#acquisition = acquisition;
+    tools.holdings.add(this);
+    setMaxListeners(0, this.#lost.signal, this.#revoked.signal, this.#ended.signal);
+    const lease = new Lease(
+      tools.clock,
+      {
+        keys,
+        ttlMs: settings.ttlMs,
+        // MAXTTL gives a lease even to a bound lock that was requested without one.
+        renews: settings.renew && (settings.ttlMs > 0 || granted.remainingMs !== Infinity),
+        driftRatio: tools.settings.driftRatio,
+        stopMs: settings.stopMs,
+        maxHoldMs: settings.maxHoldMs,
+        renew: async (ttlMs, withinMs) => this.#sendRenewal(ttlMs, withinMs),
+        longest: async (withinMs) => longestLease(acquisition, withinMs),
+        lost: (error) => this.#onLost(error),
+      },
+      granted,
+    );
+    this.#lease = lease;
+    const { session } = granted;
+    const lost = lease.lose.bind(lease);
+    this.#keeper = session === null ? null : new SessionKeeper(acquisition, { ...session, lost });
+    this.#watch = new HoldWatch(acquisition, {
+      isExclusive: () => this.modes.mode === "exclusive",
+      lost,
+      revoked: (key, reason) => this.#revoked.abort(new RevokedError(key, reason)),
+    });
+    this.modes = new ModeChanges(acquisition, {
+      lease,
+      watch: this.#watch,
+      ended: this.#ended.signal,
+    });
+    this.signal = signalByClock(this.#lost, () => this.check());
+  }
+
+  /** In the order of the keys. */
+  get tokens(): readonly bigint[] {
+    return this.#acquisition.tokens;
+  }
+
+  /** Aborted with a `RevokedError` when another client requests the release. */
+  get revoked(): AbortSignal {
+    return this.#revoked.signal;
+  }
+
+  remainingMs(): number {
+    return Math.min(this.#lease.remainingMs(), this.#keeper?.remainingMs() ?? Infinity);
+  }
+
+  /** Reports the loss if a deadline has passed, even if its timer has not fired yet. */
+  check(): void {
+    this.#keeper?.check();
+    this.#lease.check();
+  }
+
+  throwIfLost(): void {
+    this.#keeper?.check();
+    this.#lease.throwIfLost();
+  }
+
+  async renew(ttlMs?: number): Promise<void> {
+    const { bind, stopMs } = this.#acquisition.settings;
+    if (ttlMs !== undefined) checkLease(ttlMs, bind, stopMs);
+    this.throwIfLost();
+    await this.#lease.renew(ttlMs);
+  }
+
+  /** Releases the lock once. Later calls return the same result. */
+  async release(): Promise<boolean> {
+    this.#release ??= this.#releaseOnce();
+    return this.#release;
+  }
+
+  /** Sets a last lease instead of releasing the lock, which then outlives the client. Returns false if it was lost. */
+  async expireIn(ttlMs: number): Promise<boolean> {
+    const acquisition = this.#acquisition;
+    const { tools, tokens, doubts } = acquisition;
+    const span = { sentMs: tools.clock.nowMs(), remainingMs: ttlMs };
+    this.#stop();
+    tools.holdings.delete(this);
+    tools.ledger.leave(acquisition);
+    const renewal = { tokens, ttlMs, withinMs: RELEASE_MS_MAX, signal: tools.closing };
+    if ((await renewAll(acquisition, renewal)) !== null) return true;
+    // An unanswered attempt may have set the lease, which then expired before the retry.
+    const endMs = localDeadlineMs(span, tools.settings.driftRatio);
+    return acquisition.doubts > doubts && tools.clock.nowMs() >= endMs;
+  }
+
+  /** Tells the program to stop, because the client is closing, and then releases the lock. */
+  async closeDown(): Promise<void> {
+    this.#lease.lose("client-closed");
+    await this.release();
+  }
+
+  async #sendRenewal(ttlMs: number, withinMs: number): Promise<LeaseSpan | null> {
+    const acquisition = this.#acquisition;
+    const current = () => (acquisition.isUpgrading ? null : acquisition.tokens);
+    for (;;) {
+      // A renewal without a token extends both the shared hold and an upgrade that was granted but not reported yet.
+      const tokens = current();
+      const { signal } = this.#ended;
+      const { doubts } = acquisition;
+      const span = await renewAll(acquisition, { tokens, ttlMs, withinMs, signal }).catch(
+        (thrown: unknown) => {
+          // RefusedError promises that nothing has changed, so replace it if an earlier attempt may have shortened the
+          // lease.
+          if (!(thrown instanceof RefusedError) || acquisition.doubts === doubts) throw thrown;
+          throw new UnavailableError(`renewing ${quoted(acquisition.keys)}`, {
+            said: thrown.message,
+          });
+        },
+      );
+      // Renew again if an upgrade has begun meanwhile, because the old token may have renewed only the shared hold.
+      if (tokens === null || tokens === current()) return span;
+    }
+  }
+
+  #stop(): void {
+    this.#lease.stop();
+    this.#watch.stop();
+    this.#ended.abort(new TypeError("the lock has been released"));
+  }
+
+  async #releaseOnce(): Promise<boolean> {
+    const acquisition = this.#acquisition;
+    const { clock, settings, holdings } = acquisition.tools;
+    const leftMs = Math.max(this.#lease.remainingMs(), settings.attemptTimeoutMs);
+    this.#stop();
+    const isLost = this.#lease.loss !== null;
+    const released = this.#afterModeChanges(async () => release(acquisition, isLost));
+    const said = "the lock becomes free when its lease or session ends, at the latest";
+    const timeout = () => new UnavailableError(`releasing ${quoted(this.keys)}`, { said });
+    try {
+      const wasHeld = await within(clock, released, Math.min(leftMs, RELEASE_MS_MAX), timeout);
+      this.#keeper?.stop();
+      return wasHeld;
+    } catch (thrown) {
+      this.#keeper?.endSession();
+      throw thrown;
+    } finally {
+      holdings.delete(this);
+    }
+  }
+
+  /** Runs a cleanup after those of pending mode changes. The owner's new requests wait for it from now on. */
+  async #afterModeChanges<T>(task: () => Promise<T>): Promise<T> {
+    const acquisition = this.#acquisition;
+    const { ledger } = acquisition.tools;
+    const queued = await ledger.cleanUp(acquisition, async () => {
+      await this.modes.settled();
+      return { result: ledger.cleanUp(acquisition, task) };
+    });
+    return queued.result;
+  }
+
+  /** Does not release the lock, because the program may use the rest of the server's lease to stop its work. */
+  #onLost(error: LockLostError): void {
+    const acquisition = this.#acquisition;
+    const { ledger, holdings } = acquisition.tools;
+    this.#watch.stop();
+    this.#keeper?.endSession();
+    this.#ended.abort(error);
+    // A delayed renewal or mode change must not reach the owner's next hold.
+    this.#afterModeChanges(async () => {
+      if (acquisition.unanswered > 0) await withdraw(acquisition);
+    }).catch(() => undefined);
+    if (!this.isLeftAfterLoss) {
+      ledger.leave(acquisition);
+      holdings.delete(this);
+    }
+    this.#lost.abort(error);
+  }
+}

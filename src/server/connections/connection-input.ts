@@ -1,0 +1,534 @@
+/**
+ * The input of a client connection: decodes commands and dispatches them, unless a {@link PAUSE} reason applies.
+ *
+ * If a client stops reading replies, its commands stop running, but its input is still buffered, because many
+ * clients write a whole pipeline before they read. See {@link ConnectionOutput.hasRoom}.
+ */
+import type { Socket } from "node:net";
+import { CONNECTION_INPUT_BYTES_MAX } from "../../base/limits.ts";
+import type { ErrorReply, Reply } from "../../base/reply.ts";
+import { errorReply } from "../../base/reply.ts";
+import { tenantOf } from "../../machine/namespace.ts";
+import type { RequestDecoder } from "../../resp/decoder.ts";
+import { CHUNK_OVERHEAD_BYTES } from "../../resp/decoder.ts";
+import { ANONYMOUS_FREE_BYTES } from "../admission/anonymous-memory.ts";
+import type { ConnectionLifecycle } from "./connection-lifecycle.ts";
+import type { ConnectionOutput, OutputOwner } from "./connection-output.ts";
+import { OUTPUT_PAUSE_BYTES } from "./connection-output.ts";
+import type { HeavyTotal } from "../admission/heavy-window.ts";
+import { HeavyWindow } from "../admission/heavy-window.ts";
+import { InputLag } from "../admission/input-lag.ts";
+import type { Intake, IntakeClient } from "../admission/intake.ts";
+import type { PendingReply } from "./reply-queue.ts";
+import type { ClientSession } from "./session.ts";
+import type { Counters } from "../diagnostics/statistics.ts";
+
+/** A connection's input is paused at this many commands in flight. A deeper pipeline gains nothing. */
+const PIPELINE_MAX = 10_000;
+
+/** A connection stops reading its socket once this many bytes are buffered behind a blocked command. */
+const BLOCKED_INPUT_BYTES_MAX = 1024 * 1024;
+
+/**
+ * The reasons why a connection's commands wait, as bits of {@link ConnectionInput.pausedBy}. Several can apply at once.
+ * Waiting for a turn on an overloaded node is not among them, because {@link Intake} owns that queue.
+ */
+export const PAUSE = {
+  /** A blocking command has not been answered. */
+  blocked: 1 << 0,
+  /** A postponed command waits for the replies to all earlier commands. */
+  postponed: 1 << 1,
+  /** The postponed command also waits for {@link ConnectionInput.release}. */
+  heldBack: 1 << 2,
+  /** The next command waits for room in the {@link HeavyWindow}. */
+  heavyWindow: 1 << 3,
+  /** `StaleInput` has yet to determine whether the client has disconnected. */
+  staleInput: 1 << 4,
+  /** A buffer or pipeline limit was reached. The socket is read only while the client has many replies to read. */
+  backPressure: 1 << 5,
+  /** The client has sent SHUTDOWN. This pause never ends. */
+  shutdown: 1 << 6,
+  /** The held command waits in the fair queue. */
+  fairQueue: 1 << 7,
+} as const;
+
+/** The pauses that keep a connection open after its client has closed, so that the buffered commands still run. */
+const DELAYS_CLOSE = PAUSE.backPressure | PAUSE.postponed | PAUSE.heavyWindow;
+
+/** The request on which a connection is blocked. */
+export interface Blocker {
+  /** True for a named wait that continues if its agent resends it after `WAIT_LOST`. */
+  readonly isRepeatable?: boolean;
+  /** Ends the wait with an error or, if `error` is null, as if it had timed out. */
+  interrupt(error: ErrorReply | null): void;
+  /** Ends the wait because the user has lost its permission. Implement it if {@link interrupt} is not sufficient. */
+  deny?(error: ErrorReply): void;
+  /** Called when the client has disconnected. */
+  gone(): void;
+}
+
+/** The part of the server that a connection's input uses. */
+export interface InputHost<Owner> {
+  readonly counters: Counters;
+  readonly intake: Intake;
+  readonly heavy: HeavyTotal;
+  /** The minimum time that a client is assumed to wait for a reply before it switches to another node. */
+  readonly patienceMs: number;
+  /** Monotonic milliseconds. */
+  nowMs(): number;
+  dispatch(args: readonly string[], connection: Owner): void;
+  /** Adjusts the total input that is buffered until clients read their replies. `bytes` may be negative. */
+  inputHeld(bytes: number): void;
+  /** Called when input has arrived, before any of its commands runs. */
+  inputCame(connection: Owner, bytes: number): void;
+  /** The client has closed its side. */
+  inputEnded(connection: Owner): void;
+}
+
+interface InputOwner extends OutputOwner {
+  readonly session: ClientSession;
+  readonly isLoggedIn: boolean;
+  readonly stream: { readonly isResending: boolean } | null;
+  onAccessChanged: (() => void) | null;
+  reply(reply: Reply, args: readonly string[]): void;
+  parsingFailed(thrown: unknown): void;
+  reportMemory(): void;
+  flush(): void;
+  closeIfOverLimit(): boolean;
+}
+
+export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
+  /** The {@link PAUSE} reasons that apply, or 0. Only this class may write it. */
+  pausedBy = 0;
+  readonly window: HeavyWindow;
+  /** The size of the current command. */
+  commandBytes = 0;
+  /** When the current input arrived, or when its processing resumed after a wait. SLOWLOG measures from here. */
+  chunkAtMs = 0;
+  /** The blocked command, which delays all later commands. */
+  blocked: PendingReply | null = null;
+  blocker: Blocker | null = null;
+  /** True if further input interrupts the blocked command. */
+  #yieldsToInput = false;
+  /** A command that runs once all earlier commands are answered. It delays all later commands. */
+  #postponed: (() => void) | null = null;
+  /** False if the postponed command need not wait for those replies. */
+  #awaitsReplies = true;
+  /** When the `heavyWindow` pause began. */
+  #windowFullSinceMs = 0;
+  /** The input chunks that arrived while the connection was paused, and the bytes reported to the host for them. */
+  #heldChunks = 0;
+  heldBytes = 0;
+  /** The size of the commands queued since MULTI, and of the watched keys. */
+  queuedBytes = 0;
+  #running = false;
+  /** Null unless buffered commands wait for the node. */
+  #lag: InputLag | null = null;
+  /** The commands that end at or before this input offset have waited too long. */
+  #overdueThrough = 0;
+  readonly #owner: Owner;
+  readonly #host: InputHost<Owner>;
+  readonly #socket: Socket;
+  readonly #decoder: RequestDecoder;
+  readonly #output: ConnectionOutput<Owner>;
+  readonly #lifecycle: ConnectionLifecycle;
+
+  constructor(
+    owner: Owner,
+    parts: {
+      readonly host: InputHost<Owner>;
+      readonly socket: Socket;
+      readonly decoder: RequestDecoder;
+      readonly output: ConnectionOutput<Owner>;
+      readonly lifecycle: ConnectionLifecycle;
+    },
+  ) {
+    const { host, socket } = parts;
+    this.#owner = owner;
+    this.#host = host;
+    this.#socket = socket;
+    this.#decoder = parts.decoder;
+    this.#output = parts.output;
+    this.#lifecycle = parts.lifecycle;
+    this.window = new HeavyWindow(host.heavy);
+    // A stream lends a part of its link's input, which the decoder must not keep alive.
+    socket.on("data", (chunk: Buffer, isBorrowed?: boolean) => {
+      this.#received(chunk);
+      if (isBorrowed === true) this.#decoder.detach(chunk);
+      owner.reportMemory();
+    });
+    socket.on("end", () => this.#clientEnded());
+    // A connection reset by the client is a normal disconnect. The "close" event follows.
+    socket.on("error", () => this.#clientReset());
+  }
+
+  /** True if the client is connected and all of its input has been dispatched. */
+  get isQuiet(): boolean {
+    const isOpen =
+      !this.#lifecycle.isClosed && !this.#lifecycle.isEnding && !this.#lifecycle.hasInputEnded;
+    return isOpen && (this.pausedBy & PAUSE.postponed) === 0 && this.#decoder.bufferedBytes === 0;
+  }
+
+  /** The input that follows the last decoded command. */
+  get unparsedBytes(): number {
+    return this.#decoder.bufferedBytes;
+  }
+
+  /** The memory for the commands that have not started. */
+  get memoryBytes(): number {
+    return this.#decoder.memoryBytes + (this.#postponed === null ? 0 : this.commandBytes);
+  }
+
+  /** True if the command being dispatched has waited too long to start on an overloaded node. */
+  get isOverdue(): boolean {
+    if (this.#overdueThrough > 0 && this.#offset <= this.#overdueThrough) return true;
+    return this.#host.intake.rejects(this);
+  }
+
+  /** The input offset at which the last decoded command ends. */
+  get #offset(): number {
+    return this.#owner.session.inputBytes - this.#decoder.bufferedBytes;
+  }
+
+  get isReadFirst(): boolean {
+    return (this.pausedBy & PAUSE.staleInput) !== 0;
+  }
+
+  get isResending(): boolean {
+    return this.#owner.stream?.isResending === true;
+  }
+
+  /** Delays all commands until {@link goOn}, so that all pending input is read first. */
+  readFirst(): void {
+    this.pausedBy |= PAUSE.staleInput;
+  }
+
+  goOn(): void {
+    this.pausedBy &= ~PAUSE.staleInput;
+    if (!this.#lifecycle.isClosed && (this.pausedBy & PAUSE.backPressure) === 0) this.#runLater();
+  }
+
+  resumeDispatch(): void {
+    if ((this.pausedBy & PAUSE.backPressure) !== 0) this.resume();
+    else this.#runLater();
+  }
+
+  /** For SHUTDOWN: stops reading but stays open, because closing tells the client that all data is on disk. */
+  hold(): void {
+    this.pausedBy |= PAUSE.shutdown;
+    this.#socket.pause();
+  }
+
+  /** Delays all later commands until {@link unblock}. If `yielding` is given, further input interrupts it. */
+  block(pending: PendingReply, yielding?: Blocker): void {
+    this.pausedBy |= PAUSE.blocked;
+    this.blocked = pending;
+    this.#owner.session.blocked = true;
+    if (yielding === undefined) return;
+    this.blocker = yielding;
+    this.#yieldsToInput = true;
+  }
+
+  unblock(): void {
+    this.pausedBy &= ~PAUSE.blocked;
+    this.blocked = null;
+    this.blocker = null;
+    this.#yieldsToInput = false;
+    this.#owner.onAccessChanged = null;
+    this.#owner.session.blocked = false;
+  }
+
+  /** Delays `command` and all later commands until the earlier ones are answered. */
+  postpone(command: () => void): void {
+    this.pausedBy |= PAUSE.postponed;
+    this.#postponed = command;
+    this.#awaitsReplies = true;
+  }
+
+  /** Like {@link postpone}, but the command also waits until {@link release} is called, or only for that. */
+  holdBack(command: () => void, awaitsReplies = true): void {
+    this.pausedBy |= PAUSE.postponed | PAUSE.heldBack;
+    this.#postponed = command;
+    this.#awaitsReplies = awaitsReplies;
+  }
+
+  /** Records that the held command waits in the fair queue. */
+  queuesFairly(): void {
+    this.pausedBy |= PAUSE.fairQueue;
+  }
+
+  release(): void {
+    this.pausedBy &= ~(PAUSE.heldBack | PAUSE.fairQueue);
+    this.runPostponedIfDue();
+  }
+
+  /** Forgets a command that has not started. The connection must be closing. */
+  dropPostponed(): void {
+    this.pausedBy &= ~PAUSE.postponed;
+    this.#postponed = null;
+  }
+
+  /** Call this after replies have left the queue. */
+  runPostponedIfDue(): void {
+    const command = this.#postponed;
+    if (command === null || (this.pausedBy & PAUSE.heldBack) !== 0) return;
+    if (this.#awaitsReplies && this.#output.queue.length > 0) return;
+    this.pausedBy &= ~PAUSE.postponed;
+    this.#postponed = null;
+    // As for blocking commands, the waiting time does not count for SLOWLOG.
+    this.chunkAtMs = this.#host.nowMs();
+    command();
+    this.resumeDispatch();
+  }
+
+  /** Call this when a heavy command has been answered. Returns true if input was waiting for that. */
+  endWindowPause(): boolean {
+    const wasPaused = (this.pausedBy & PAUSE.heavyWindow) !== 0;
+    this.pausedBy &= ~PAUSE.heavyWindow;
+    return wasPaused;
+  }
+
+  /** Ends the `backPressure` pause if the limits allow it, and runs the buffered commands. */
+  resume(): void {
+    if ((this.pausedBy & PAUSE.backPressure) === 0 || (this.pausedBy & PAUSE.shutdown) !== 0)
+      return;
+    if (this.#lifecycle.isClosed || this.#lifecycle.isEnding) return;
+    const queue = this.#output.queue;
+    if (
+      (this.window.isFull && this.#decoder.bufferedBytes >= BLOCKED_INPUT_BYTES_MAX) ||
+      this.#host.intake.isWaiting(this) ||
+      queue.length >= PIPELINE_MAX / 2 ||
+      queue.requestBytes + queue.replyBytes >= CONNECTION_INPUT_BYTES_MAX / 2 ||
+      !this.#output.hasRoom(this.#socket.writableLength)
+    ) {
+      this.#applyBackPressure();
+      return;
+    }
+    this.pausedBy &= ~PAUSE.backPressure;
+    this.#countHeld(0);
+    this.#socket.resume();
+    this.chunkAtMs = this.#host.nowMs();
+    this.#run();
+  }
+
+  /** Drops the waiting commands of a connection that has closed. */
+  discard(): void {
+    this.#countHeld(0);
+    this.#countQueued(0);
+    this.window.close();
+    this.#host.intake.leave(this);
+    this.#endLag();
+    this.#decoder.discard();
+    this.dropPostponed();
+    const blocker = this.blocker;
+    this.unblock();
+    blocker?.gone();
+  }
+
+  #clientEnded(): void {
+    const isBlocked = (this.pausedBy & PAUSE.blocked) !== 0;
+    this.#lifecycle.clientEnded({ isBlocked, isReadFirst: this.isReadFirst });
+    if (isBlocked) return;
+    // A client that gave up on an overloaded node may have continued elsewhere, so its commands must not run late.
+    const waitedMs = this.#host.intake.leave(this);
+    if (waitedMs !== null && waitedMs > this.#host.patienceMs) this.#lifecycle.end();
+    if (this.#hasGivenUpOnWindow) this.#lifecycle.end();
+    this.#host.inputEnded(this.#owner);
+    if (waitedMs !== null) this.resumeDispatch();
+    // Buffered commands must run before the connection closes.
+    if ((this.pausedBy & DELAYS_CLOSE) === 0) this.#lifecycle.end();
+  }
+
+  #clientReset(): void {
+    // The client may have sent an unlock without waiting for the reply.
+    const waitedMs = this.#host.intake.leave(this);
+    if (waitedMs !== null && waitedMs <= this.#host.patienceMs) this.resumeDispatch();
+    if ((this.pausedBy & PAUSE.heavyWindow) === 0) return;
+    if (this.#hasGivenUpOnWindow || this.window.isShrinking) return;
+    this.window.close();
+    this.resumeDispatch();
+  }
+
+  /** For a client that is closing: true if it has waited for so long that it may have continued on another node. */
+  get #hasGivenUpOnWindow(): boolean {
+    if ((this.pausedBy & PAUSE.heavyWindow) === 0) return false;
+    return this.#host.nowMs() - this.#windowFullSinceMs > this.#host.patienceMs;
+  }
+
+  /** Schedules the commands that were buffered behind a blocked command. */
+  #runLater(): void {
+    if (this.#lifecycle.isEnding || (this.pausedBy & PAUSE.shutdown) !== 0) return;
+    this.chunkAtMs = this.#host.nowMs();
+    this.#run();
+  }
+
+  #received(chunk: Buffer): void {
+    this.#owner.session.inputBytes += chunk.length;
+    this.#host.counters.inputBytes += chunk.length;
+    if (this.#lifecycle.isEnding) return this.#lifecycle.inputDiscarded();
+    this.chunkAtMs = this.#host.nowMs();
+    // A client that is still sending a long request is not idle.
+    this.#owner.session.lastCommandAtMs = this.chunkAtMs;
+    this.#host.inputCame(this.#owner, chunk.length);
+    this.#decoder.feed(chunk);
+    if (this.#yieldsToInput) this.blocker?.interrupt(null);
+    if ((this.pausedBy & PAUSE.backPressure) === 0) {
+      // A delayed login would make the pipeline behind it count as `AnonymousMemory`.
+      const bytesMax = this.#owner.isLoggedIn ? BLOCKED_INPUT_BYTES_MAX : ANONYMOUS_FREE_BYTES / 2;
+      const isFull = this.#decoder.bufferedBytes >= bytesMax;
+      if (isFull || !this.#host.intake.postpones(this)) this.#run();
+      return;
+    }
+    this.#heldChunks += 1;
+    this.#output.writeReady();
+    this.runPostponedIfDue();
+    this.resume();
+    if (!this.#lifecycle.isClosed) this.#owner.closeIfOverLimit();
+  }
+
+  #run(): void {
+    // A command that resolves synchronously can re-enter this method. The loop below then continues the work.
+    if (this.#running) return;
+    this.#running = true;
+    const decoder = this.#decoder;
+    // A client that waits for each reply cannot flood the node, so admission control never delays it.
+    let isExempt = this.#output.queue.length === 0 && !this.#host.intake.isWaiting(this);
+    while (
+      !this.#lifecycle.isEnding &&
+      (this.pausedBy & PAUSE.shutdown) === 0 &&
+      !this.#mustPause()
+    ) {
+      if (!isExempt && this.#mustWaitForIntake()) break;
+      isExempt = false;
+      if (this.#lag?.starts(this.#offset, this.chunkAtMs) === true && !this.isResending)
+        this.#overdueThrough = this.#owner.session.inputBytes;
+      // AUTH, RESET and CONFIG SET, even by another client, can change the limits for the next command.
+      decoder.authenticated = this.#owner.isLoggedIn;
+      const buffered = decoder.bufferedBytes;
+      const args = this.#nextCommand();
+      if (args === null) {
+        this.#heldChunks = 0;
+        break;
+      }
+      this.commandBytes = buffered - decoder.bufferedBytes;
+      this.#host.dispatch(args, this.#owner);
+    }
+    this.#running = false;
+    if (this.pausedBy !== 0 || this.#lag !== null) this.#updateLag();
+    const { transaction, watched } = this.#owner.session;
+    const queuedBytes = (transaction?.bytes ?? 0) + (watched?.bytes ?? 0);
+    if (queuedBytes !== this.queuedBytes) this.#countQueued(queuedBytes);
+    if (!this.#lifecycle.isEnding && this.#decoder.error !== null) {
+      this.#owner.reply(errorReply(this.#decoder.error), []);
+      this.#lifecycle.end();
+    }
+    if (!this.#lifecycle.hasInputEnded) return;
+    // A command that blocks after its client has closed must not receive a lock or an element later.
+    if ((this.pausedBy & PAUSE.blocked) !== 0) this.#lifecycle.kill();
+    else if ((this.pausedBy & DELAYS_CLOSE) === 0) this.#lifecycle.end();
+  }
+
+  #updateLag(): void {
+    if (this.#decoder.bufferedBytes === 0 || !this.#waitsForNode) return this.#endLag();
+    const { db, inputBytes } = this.#owner.session;
+    this.#lag ??= new InputLag(this.#host.intake.lag, tenantOf(db), this.chunkAtMs);
+    this.#lag.isAtBarrier =
+      (this.pausedBy & (PAUSE.postponed | PAUSE.fairQueue)) === PAUSE.postponed;
+    this.#lag.arrived(inputBytes, this.chunkAtMs);
+  }
+
+  /** False for the waits that do not depend on the load, such as a blocked command or a tenant's RATE. */
+  get #waitsForNode(): boolean {
+    const { pausedBy } = this;
+    if (this.#lifecycle.isClosed || (pausedBy & PAUSE.blocked) !== 0) return false;
+    if ((pausedBy & PAUSE.heldBack) !== 0) return (pausedBy & PAUSE.fairQueue) !== 0;
+    const pauses = PAUSE.heavyWindow | PAUSE.postponed | PAUSE.staleInput;
+    return (pausedBy & pauses) !== 0 || this.#host.intake.isWaiting(this);
+  }
+
+  #endLag(): void {
+    this.#lag?.end();
+    this.#lag = null;
+  }
+
+  #nextCommand(): string[] | null {
+    try {
+      return this.#decoder.next();
+    } catch (thrown) {
+      this.#owner.parsingFailed(thrown);
+      return null;
+    }
+  }
+
+  #mustWaitForIntake(): boolean {
+    const { intake } = this.#host;
+    const { bufferedBytes } = this.#decoder;
+    // The last commands of a closing client run at once, before those that it may send on a new connection.
+    if (bufferedBytes === 0 || this.#lifecycle.hasInputEnded || intake.admits(this)) return false;
+    // Reading continues while there is room, because input that stays in the socket cannot be rejected in time.
+    if (bufferedBytes >= Math.min(BLOCKED_INPUT_BYTES_MAX, intake.bytesPerConnection))
+      this.#applyBackPressure();
+    return true;
+  }
+
+  #mustPause(): boolean {
+    if (this.#lifecycle.isClosed) return true;
+    // Delay commands only up to the input limit. A client that has sent more is not waiting for a single reply.
+    if (
+      (this.pausedBy & PAUSE.staleInput) !== 0 &&
+      this.#decoder.bufferedBytes < BLOCKED_INPUT_BYTES_MAX
+    )
+      return true;
+    const awaitsWindow = this.window.isFull && this.#decoder.bufferedBytes > 0;
+    if (awaitsWindow && (this.pausedBy & PAUSE.heavyWindow) === 0) {
+      this.pausedBy |= PAUSE.heavyWindow;
+      this.#windowFullSinceMs = this.#host.nowMs();
+    }
+    if (awaitsWindow || (this.pausedBy & (PAUSE.blocked | PAUSE.postponed)) !== 0) {
+      // Keep reading the socket while the buffer has room, to detect a disconnect.
+      if (this.#decoder.bufferedBytes >= BLOCKED_INPUT_BYTES_MAX) this.#applyBackPressure();
+      return true;
+    }
+    const queue = this.#output.queue;
+    if (
+      queue.length < PIPELINE_MAX &&
+      queue.requestBytes + queue.replyBytes < CONNECTION_INPUT_BYTES_MAX &&
+      this.#output.hasRoom(this.#socket.writableLength)
+    ) {
+      // Also count the replies of the current loop, which have not been passed to the socket yet.
+      if (this.#output.writer.length < OUTPUT_PAUSE_BYTES) return false;
+      this.#owner.flush();
+      if (this.#output.hasRoom(this.#socket.writableLength)) return this.#lifecycle.isClosed;
+    }
+    this.#applyBackPressure();
+    return true;
+  }
+
+  /**
+   * Pauses command execution. If the client has replies to read, its input is still buffered, because it may not read
+   * until it has written its whole pipeline.
+   */
+  #applyBackPressure(): void {
+    if (this.#lifecycle.isClosed) return;
+    this.pausedBy |= PAUSE.backPressure;
+    // A stream may be waiting for its agent to receive an earlier reply [S10].
+    const isStreamFull = this.#owner.stream !== null && this.#socket.writableLength > 0;
+    const isOwed = isStreamFull || this.#output.unsentBytes() >= OUTPUT_PAUSE_BYTES;
+    if (isOwed) this.#socket.resume();
+    else this.#socket.pause();
+    const held = this.#decoder.bufferedBytes + this.#heldChunks * CHUNK_OVERHEAD_BYTES;
+    this.#countHeld(isOwed ? held : 0);
+  }
+
+  #countQueued(bytes: number): void {
+    const more = (this.#lifecycle.isClosed ? 0 : bytes) - this.queuedBytes;
+    this.queuedBytes += more;
+    if (more !== 0) this.#host.inputHeld(more);
+  }
+
+  #countHeld(bytes: number): void {
+    const more = bytes - this.heldBytes;
+    this.heldBytes = bytes;
+    if (more !== 0) this.#host.inputHeld(more);
+  }
+}
