@@ -1,5 +1,7 @@
-// Implements `src/machine/frozen-machine.ts`. `generate.ts` compiles this file in the tree of the frozen commit, so
-// its imports name the files of that commit, and the checks of this checkout skip it. Any change alters the pinned hash.
+/**
+ * Implements `src/machine/frozen-machine.ts`. `generate.ts` compiles this file in the tree of the frozen commit, so
+ * its imports name the files of that commit, and the checks of this checkout skip it. A change to its code alters the pinned hash.
+ */
 import { machineCommands } from "../../src/commands/machine-commands.ts";
 import { REDIS_VERSION } from "../../src/commands/redis/redis-version.ts";
 import type { RowWrite } from "../../src/base/ports.ts";

@@ -1,5 +1,5 @@
-// runner: slow (replays recorded logs)
 /** The migration of old states, on the data directories of crashed clusters. `migration.long.ts` adds crashes. */
+// runner: slow (replays recorded logs)
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
 import { isError, OK } from "../../src/base/reply.ts";
