@@ -20,6 +20,7 @@ import { decodeGroupMeta } from "../wire/state-codec.ts";
 import type { Bootstrap } from "./bootstrap.ts";
 import type { DataFolder } from "./data-folder.ts";
 import type { Logger } from "./log.ts";
+import { protectedPeersIn } from "./protected-peers.ts";
 import { listenError, StartError } from "./start-error.ts";
 import { localProblem } from "../admin/divergence.ts";
 import { describeDegradation, describeOutages } from "../admin/health.ts";
@@ -89,6 +90,7 @@ export function createTransport(parts: {
     configured: configuration.peers,
     isServing,
     protection: parts.protection,
+    protectedPeers: protectedPeersIn(configuration.directory, log),
     onLinked: parts.onLinked,
     onAnswer: (peer, answer) => {
       bootstrap.check.heard(peer, answer);

@@ -31,6 +31,7 @@ import {
   FOLDER_FORMAT,
   JOIN_FILE,
   BOOTSTRAP_SIGNAL,
+  PROTECTED_PEERS_FILE,
   RESTORE_SIGNAL,
   SET_ASIDE_PREFIX,
   LMDB_FILE,
@@ -314,7 +315,7 @@ const NEW_DATA_FILE = `${DATA_FILE}.new`;
  * The names in a data directory, other than log segments. `paxlock local --nodes 1` creates `embedded-history` first.
  */
 const OWN_FILES = new RegExp(
-  `^(${DATA_FILE}(\\.new)?|${LMDB_FILE}|${LMDB_LOCK_FILE}|owner(-[0-9a-f]+|-next)?\\.(json|sock)(\\.new)?|${JOIN_FILE}|${BOOTSTRAP_SIGNAL}|${RESTORE_SIGNAL}|${SET_ASIDE_PREFIX}\\w+|embedded-history|lost\\+found)$`,
+  `^(${DATA_FILE}(\\.new)?|${LMDB_FILE}|${LMDB_LOCK_FILE}|owner(-[0-9a-f]+|-next)?\\.(json|sock)(\\.new)?|${JOIN_FILE}|${PROTECTED_PEERS_FILE}|${BOOTSTRAP_SIGNAL}|${RESTORE_SIGNAL}|${SET_ASIDE_PREFIX}\\w+|embedded-history|lost\\+found)$`,
 );
 
 /** The permission bits of a file's owner, and of all other users. */

@@ -52,6 +52,8 @@ const CHECK_BYTES = 4;
 export const DATA_FILE = "state.plx";
 /** Exists while a new node waits for its ID, see `node/auto-join.ts`. */
 export const JOIN_FILE = "join-request";
+/** The IDs of the peers that have a password, see `node/protected-peers.ts`. */
+export const PROTECTED_PEERS_FILE = "protected-peers";
 /** An operator creates one of these to allow one bootstrap, as `--bootstrap yes` or `--bootstrap restore` would. */
 export const BOOTSTRAP_SIGNAL = "bootstrap.signal";
 export const RESTORE_SIGNAL = "restore.signal";

@@ -59,6 +59,12 @@ import { DEFAULT_TIMING } from "./timing.ts";
 import type { TlsIdentity } from "./tls.ts";
 import type { PeerAnswer } from "./verdict.ts";
 
+/** Remembers across restarts which peers had `--requirepass` when they last connected. */
+export interface ProtectedPeers {
+  has(node: NodeId): boolean;
+  set(node: NodeId, hasPassword: boolean): void;
+}
+
 export interface PeerTransportOptions {
   readonly listener: PeerListener;
   /** This node's identity. The transport generates the session ID. */
@@ -68,6 +74,7 @@ export interface PeerTransportOptions {
   /** See {@link Identity.isServing}. */
   readonly isServing?: () => boolean;
   readonly protection?: () => Protection;
+  readonly protectedPeers?: ProtectedPeers;
   /** Called for each new link, before it carries a message. */
   readonly onLinked?: () => void;
   /** The highest feature level in use on this node. Peers that do not support it are rejected. */
@@ -218,7 +225,8 @@ export class PeerTransport implements Transport {
   get peerProtection(): Protection {
     const reported = [...this.#peers.values()].map(({ id, address }) => {
       const other = this.#identities.get(id);
-      return address !== null || other?.isServing === true ? other?.protection : undefined;
+      if (address === null && other?.isServing !== true) return undefined;
+      return this.#options.protectedPeers?.has(id) === true ? "password" : other?.protection;
     });
     return PROTECTIONS.findLast((each) => reported.includes(each)) ?? "none";
   }
@@ -484,6 +492,7 @@ export class PeerTransport implements Transport {
     this.#rememberIp(peer, link);
     this.#removedBy.delete(peer.id);
     this.#identities.set(peer.id, other);
+    this.#options.protectedPeers?.set(peer.id, other.protection === "password");
     this.#options.onLinked?.();
     this.#rejections.clear(peer.id);
     peer.announced = other.address;

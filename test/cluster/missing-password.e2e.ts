@@ -82,7 +82,14 @@ suite(
         // The node remembers its peers' password while they are down.
         for (const id of [1, 2]) await cluster.node(id).kill();
         assert.match(await reply(third, "INFO"), DENIED);
-        await Promise.all([1, 2].map(async (id) => cluster.node(id).restart()));
+        await cluster.node(3).restart();
+        assert.match(await reply(third, "INFO"), DENIED);
+
+        // A majority without the password does not open the cluster either.
+        await cluster.node(2).restart();
+        for (const id of [2, 3])
+          assert.match(await reply(cluster.clientPort(id), "GET job"), DENIED);
+        await cluster.node(1).restart();
         await untilReply(third, "me", "GET job");
       });
     });
