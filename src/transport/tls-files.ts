@@ -144,7 +144,7 @@ const DER_SEQUENCE = 0x30;
 
 /** Splits PEM text, because Node.js decodes only the first block of a file. */
 export function pemBlocks(text: string): { readonly label: string; readonly pem: string }[] {
-  const lines = text.split(/\r\n?|\n/).map((line) => line.trim());
+  const lines = text.split(/\r*\n|\r/).map((line) => line.trim());
   const blocks = [...lines.join("\n").matchAll(PEM_BLOCK)];
   return blocks.map(([pem, label = ""]) => ({ label, pem: `${pem}\n` }));
 }

@@ -19,6 +19,7 @@ const body = (pem: string): string => pem.replace(/-----.*-----/g, "");
 const SAVED_AS: Readonly<Record<string, (pem: string) => string | Buffer>> = {
   "UTF-8 with a byte-order mark": (pem) => `\uFEFF${pem}`,
   CRLF: (pem) => pem.replaceAll("\n", "\r\n"),
+  "CRLF converted twice": (pem) => pem.replaceAll("\n", "\r\r\n"),
   CR: (pem) => pem.replaceAll("\n", "\r"),
   "surrounding text": (pem) => `Bag Attributes\n  friendlyName: Zoë\n${pem}Regards\n`,
   "indentation and trailing spaces": (pem) => pem.replace(/^(.+)$/gm, " \u00A0\t$1  "),
