@@ -15,5 +15,8 @@ export function strayArgument(argv: readonly string[], index: number): string {
   if (isSecret || previous.includes("://")) {
     return `unexpected argument after ${isSecret ? `the value of --${name}` : "a URL"}`;
   }
+  // Other tools take a password as -aPASSWORD or -pPASSWORD.
+  if (/^-[ap]./.test(argument) && findOption(argument.slice(1)) === undefined)
+    return `unexpected argument "${argument.slice(0, 2)}…"`;
   return `unexpected argument ${quote(/[@:=]/.test(argument) ? withoutLogin(argument) : argument)}`;
 }

@@ -91,6 +91,7 @@ suite("cli/own-options", (test) => {
     assert.match(String(parts("a", "b", "--", "c")), 'unexpected argument "b"');
     assert.is(refusal(BREAK_COMMAND), 'the KEY is missing; see "paxlock help break"');
     assert.match(refusal(BREAK_COMMAND, "a", "b"), 'unexpected argument "b"');
+    assert.not.match(refusal(BREAK_COMMAND, "a", "-asecret"), "secret");
   });
 
   test("a key that begins with dashes can be given after --", () => {
