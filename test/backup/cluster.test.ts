@@ -3,6 +3,9 @@
 import * as assert from "uvu/assert";
 import { buildCopy } from "../../src/backup/build-copy.ts";
 import type { ClusterCopy, GroupSnapshot } from "../../src/backup/copy.ts";
+import { runSteps, type RestorePort } from "../../src/backup/restore-driver.ts";
+import { planRestore } from "../../src/backup/restore-plan.ts";
+import { readAllSlots, restoreSteps, type Steps } from "../../src/backup/restore-steps.ts";
 import { newerSnapshot, selectSnapshots, survivorSnapshots } from "../../src/backup/survivor.ts";
 import { groupOfHashSlot, hashSlot } from "../../src/base/slots/hash-slot.ts";
 import type { NodeId } from "../../src/base/ids.ts";
@@ -55,6 +58,38 @@ function fill(world: ClusterWorld, count: number, { prefix = "k", node = 1 } = {
 
 async function backUp(world: ClusterWorld, node: NodeId): Promise<ClusterCopy> {
   return decodeBackup(await backupBytes(world, node));
+}
+
+/** Restores the copy into a new cluster, and lets the write freeze pass. */
+function restored(copy: ClusterCopy, force: boolean): ClusterWorld {
+  const world = readyWorld({ groups: 1 });
+  const node = world.node(1);
+  const port: RestorePort = {
+    readAll: (operation, done) => done([world.answered(node.read(0, operation))]),
+    write: (group, operation, done) => done(world.answered(node.write(group, operation))),
+    after: (_, task) => task(),
+  };
+  const run = <Result>(steps: Steps<Result>): Result => {
+    const outcomes: unknown[] = [];
+    runSteps(port, steps, (outcome) => outcomes.push(outcome));
+    return outcomes[0] as Result;
+  };
+  const checks = { force, forceFreeze: true, forceTokens: true, oldClusterStopped: !force };
+  const target = { cluster: "restored", reports: run(readAllSlots()), clocksMs: [] };
+  const plan = planRestore(
+    copy,
+    { holdMs: 1_000, tokensAbove: null, ...checks },
+    { target, operatorMs: Math.max(copy.wallMs, Date.UTC(2027, 0, 1)), probes: [] },
+  );
+  if (plan.kind !== "load") throw new Error(JSON.stringify(plan));
+  assert.is(run(restoreSteps(copy, plan)).kind, "restored");
+  world.pass(2_000);
+  return world;
+}
+
+/** Returns the error with which a node rejects every command on the keys of a database, or null. */
+function redirectOf(world: ClusterWorld, node: NodeId, db: number): string | null {
+  return world.node(node).core.routes.databaseError(db)?.text ?? null;
 }
 
 async function failureOf(work: Promise<unknown>): Promise<CommandFailed> {
@@ -281,6 +316,26 @@ suite(
       assert.equal([...left.tenants.keys()], ["a"]);
       assert.not.ok(stayed.tenants.has("a"));
       assert.is(left.clusterId, `${stayed.clusterId}-split1`);
+    });
+
+    test("[X1] only one side of a split serves the default databases, also after repeated restores", async () => {
+      const split = new SplitWorld();
+      split.complete(1);
+      const redirect = redirectOf(split.world, 4, 0);
+      assert.match(redirect ?? "", /^WRONGCLUSTER /);
+      const [stayed, left] = [await backUp(split.world, 1), await backUp(split.world, 4)];
+
+      for (const isDrill of [false, true]) {
+        const first = restored(left, isDrill);
+        const second = restored(await backUp(first, 1), isDrill);
+        for (const world of [first, second]) {
+          for (const node of [1, 2, 3]) {
+            assert.is(redirectOf(world, node, 0), redirect);
+            assert.is(redirectOf(world, node, split.db("a")), null);
+          }
+        }
+      }
+      assert.is(redirectOf(restored(stayed, false), 1, 0), null);
     });
 
     test("[R1] a copy from the middle of a split lacks the tenants and users that have left", () => {

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import * as assert from "uvu/assert";
 import { taken, textOf } from "../support/moves.ts";
 import { withUnstartedCluster } from "../support/paxlock-cluster.ts";
-import { runPaxlock } from "../support/paxlock-process.ts";
+import { runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
@@ -18,7 +18,7 @@ const SPLIT = ["split", "--nodes", "4,5,6", "--tenants", "orders"];
 suite(
   "cli/split",
   (test) => {
-    test("a split shows its plan first, redirects each client to its kind of port, and asks for a backup", async () => {
+    test("a split shows its plan first, redirects each client to its kind of port, and asks for a backup, which keeps the redirect", async () => {
       await withTemporaryDirectory(async (scratch) => {
         const tls = await (await Authority.create(scratch, "ours")).sign("node");
         const args = [
@@ -90,6 +90,21 @@ suite(
             await runPaxlock(["backup", join(scratch, "new.backup"), ...at(4)]);
             return (await warns(4)) ? null : true;
           });
+
+          for (const id of IDS) await cluster.node(id).kill();
+          await withPaxlock(
+            { args: ["--bootstrap", "restore", "--cluster-id", "restored"] },
+            async ({ port }) => {
+              const options = ["--hold", "1ms", "--force-hold", "--port", String(port)];
+              const file = join(scratch, "new.backup");
+              const restore = await runPaxlock(["restore", file, "--drill", ...options]);
+              assert.is(restore.code, 0, restore.stderr);
+              assert.match(await reply({ port }, "SET key me NX"), addresses([1, 2, 3], portOf));
+              assert.match(await reply({ port }, "TENANT LIST"), "orders");
+              const status = await runPaxlock(["status", "--port", String(port)]);
+              assert.is(status.code, 0, status.stdout + status.stderr);
+            },
+          );
         });
       });
     });

@@ -52,7 +52,10 @@ export function escapeScriptReply(reply: Reply): Reply {
 }
 
 /** Returns the error as a TLS client should get it: WRONGCLUSTER then lists the TLS addresses. */
-export function withTlsAddresses(error: ErrorReply, parts: readonly ForeignPart[]): ErrorReply {
+export function withTlsAddresses(
+  error: ErrorReply,
+  parts: readonly Pick<ForeignPart, "cluster" | "tlsAddresses">[],
+): ErrorReply {
   const [, start, cluster] =
     /^(WRONGCLUSTER after a split, cluster (\S+) has .*; connect to )\S+$/s.exec(error.text) ?? [];
   const addresses = parts.find((part) => part.cluster === cluster)?.tlsAddresses;
