@@ -70,7 +70,8 @@ suite("replica/slices", (test) => {
     node.kill();
 
     // One slice runs in each round, and the work for another one arrives.
-    for (let round = 0; round < 40; round += 1) {
+    const { sessionTimeoutMs, sessionGraceMs } = leader.core.timings;
+    for (let ms = 0; ms < sessionTimeoutMs + sessionGraceMs + 4_000; ms += 250) {
       leader.write(0, HEAVY);
       budgets.renew = () => {
         budgets.renew = pause;
