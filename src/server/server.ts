@@ -38,6 +38,7 @@ import { Intake } from "./admission/intake.ts";
 import { Listeners } from "./listeners.ts";
 import { MasterNames } from "./discovery/master-names.ts";
 import { Monitors } from "./messages/monitors.ts";
+import { DepartedHolders } from "./messages/presence-locks.ts";
 import { PubSub } from "./messages/pubsub.ts";
 import { failureWarning } from "./connections/request-failure.ts";
 import type { ClientTls } from "../transport/tls.ts";
@@ -82,6 +83,7 @@ export class Server {
   readonly masterNames = new MasterNames();
   readonly tracking = new Tracking((id) => this.#connections.get(id));
   readonly monitors = new Monitors((id) => this.#connections.get(id));
+  readonly #departedHolders = new DepartedHolders(this.pubsub);
   readonly #clock: Clock;
   readonly #busyMs: () => Millis;
   readonly #scheduler: Scheduler;
@@ -234,7 +236,7 @@ export class Server {
         this.#evacuation?.clientLeft(connection);
         this.pause.clientLeft(connection);
         this.#staleInput.ended(connection.input);
-        this.pubsub.leaveAll(connection);
+        this.#departedHolders.closed(connection, this.#clock.monotonicMs());
         this.tracking.turnOff(connection);
         this.monitors.stop(connection.session);
         this.#quota.closed(connection.session.id);
@@ -654,6 +656,7 @@ export class Server {
     this.reviewProtection();
     this.traffic.sweep(now);
     this.#links?.sweep(now);
+    this.#departedHolders.sweep(now);
     const limitMs = this.#settings.values.idleTimeoutSeconds * 1000;
     const isUnready = this.isUnready();
     const mayBeRemoved = this.mayBeRemoved();

@@ -19,6 +19,9 @@ export interface StreamCommand {
   readonly isReplayed: boolean;
 }
 
+/** Only an agent that is `moving` is known to have another node. */
+export type Departure = "moving" | "link-lost" | "dismissed";
+
 export interface ConnectionStream {
   readonly socket: Pick<StreamSocket, "memoryBytes">;
   /** The command that was decoded last. */
@@ -27,6 +30,8 @@ export interface ConnectionStream {
   readonly isResending: boolean;
   /** True if another node could continue the connection from its last reply. */
   readonly isResumable: boolean;
+  /** Why the stream has left this node. Null unless the application's connection may continue on another. */
+  readonly departure: Departure | null;
   /** Receives each command instead of the server. */
   dispatch(args: readonly string[]): void;
   /** Corrects a reply to the current command that does not come from a group [S3]. */
