@@ -16,7 +16,7 @@ import type { ErrorReply, Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import { replyBytes } from "../resp/reply-size.ts";
 import type { SubscriptionsMessage, SubscriptionsReplyMessage } from "../wire/peer-messages.ts";
-import { isFormerMember } from "../cluster/members/roster-policy.ts";
+import { isFormerMember } from "./former-member.ts";
 import type { ReplySink } from "../group/request.ts";
 import * as errors from "../group/error-replies.ts";
 import { InFlightLimit } from "../group/in-flight-limit.ts";

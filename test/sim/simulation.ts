@@ -19,7 +19,7 @@ import type { Machine } from "../../src/machine/machine.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { decodeEntry } from "../../src/wire/entry-codec.ts";
 import { decodeGroupMeta } from "../../src/wire/state-codec.ts";
-import { isFormerMember } from "../../src/cluster/members/roster-policy.ts";
+import { isFormerMember } from "../../src/router/former-member.ts";
 import { Acknowledged } from "./checkers/acknowledged.ts";
 import { Agreement } from "./checkers/agreement.ts";
 import { AtomicPuts } from "./checkers/atomic-puts.ts";
