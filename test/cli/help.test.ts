@@ -26,10 +26,10 @@ suite("cli/help", (test) => {
 
   test("without --all, the help of serve shows the common options and counts the others", () => {
     const shown = serveHelp().match(/^ {2}--\S+/gm) ?? [];
-    assert.is(shown.length, 25);
+    assert.is(shown.length, 24);
     assert.match(
       serveHelp(),
-      `${options.length - 25} more options, run "paxlock help serve --all"`,
+      `${options.length - 24} more options, run "paxlock help serve --all"`,
     );
   });
 

@@ -95,7 +95,7 @@ suite("server/lock-polls", (test) => {
     gone.close();
 
     world.until("the claim is in", () => holderOf(world, "0j") === "waiter");
-    world.pass(900);
+    world.pass(2_900);
     assert.is(holderOf(world, "0j"), "waiter");
     world.until("it is given back", () => holderOf(world, "0j") === "", 300);
   });

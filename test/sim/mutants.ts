@@ -1873,7 +1873,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "each node starts a very long script at the same time",
     file: "server/tenants/long-command-rota.ts",
-    find: "return isHeard && Math.min(...others) >= turn.number;",
+    find: "return isHeard && Math.min(...others) >= entry.number;",
     replace: "return isHeard;",
     scenario: { file: "sim/fair-queue.long.ts", title: "take turns" },
   },

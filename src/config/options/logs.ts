@@ -98,7 +98,7 @@ export const LOGS_OPTIONS = [
       "Name patterns that the metrics may use as labels for a user that cannot read their keys. The label is the listed pattern, never a lock's name.",
     zero: "empty: such a user sees [hidden]",
     danger:
-      "Everyone who can read the metrics sees these patterns. Use the same value on all nodes.",
+      "Everyone who can read the metrics sees these patterns. Each node labels only with its own list.",
   },
   {
     name: "otlp-endpoint",

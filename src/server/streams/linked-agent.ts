@@ -118,7 +118,11 @@ export class LinkedAgent {
 }
 
 function hashed(login: Login): ReportedLogin {
-  return { user: login.user, hash: HASHES.sha256(login.password), refusedName: nameOfRefused(login) };
+  return {
+    user: login.user,
+    hash: HASHES.sha256(login.password),
+    refusedName: nameOfRefused(login),
+  };
 }
 
 function passwordIndexOf({ user, hash }: ReportedLogin, users: UserDirectory): number {
