@@ -12,7 +12,7 @@ import type { Acquaintance, Identity, Refusal } from "./handshake.ts";
 import { refusalOf, splitRoleOf } from "./handshake.ts";
 import type { PeerLink } from "./link.ts";
 import { refuseNewcomer } from "./probe.ts";
-import { isInitialMember, provesReplacement, refuseReplaced } from "./replacement.ts";
+import { initialMemberIds, provesReplacement, refuseReplaced } from "./replacement.ts";
 import type { TransportTiming } from "./timing.ts";
 import type { PeerAnswer, Sender } from "./verdict.ts";
 import { isCredible, verdictOf } from "./verdict.ts";
@@ -166,11 +166,10 @@ export class PeerAdmission {
         directories.get(peer)?.id ?? this.#host.acquaintances.get(peer)?.incarnation ?? null;
       if (!provesReplacement(answer.reason, self, { node: peer, directory })) return false;
     }
-    // An initial member that has never taken part may know that the others have lost their data [D2].
-    const isAwaited =
-      !directories.has(peer) &&
-      isInitialMember(self, peer) &&
-      (this.#host.peer(peer)?.address ?? null) !== null;
+    // While an initial member has never taken part, the others may have lost their data and bootstrapped again [D2].
+    const isAwaited = initialMemberIds(self).some(
+      (id) => !directories.has(id) && (this.#host.peer(id)?.address ?? null) !== null,
+    );
     const isInRoster = directories.get(node)?.id === incarnation && !isAwaited;
     return isCredible(answer, sender, { isEmpty, isInRoster });
   }

@@ -46,6 +46,10 @@ export function provesReplacement(
   return (EVIDENCE.exec(reason)?.[1] ?? peer.directory) === peer.directory;
 }
 
-export function isInitialMember({ initialMembers }: Identity, node: NodeId): boolean {
-  return initialMembers.split(",").some((member) => member.startsWith(`${node}=`));
+export function initialMemberIds({ initialMembers }: Identity): NodeId[] {
+  return initialMembers === "" ? [] : initialMembers.split(",").map((each) => parseInt(each, 10));
+}
+
+function isInitialMember(identity: Identity, node: NodeId): boolean {
+  return initialMemberIds(identity).includes(node);
 }

@@ -65,7 +65,7 @@ export type Sender =
 export interface Listener {
   /** True until the bootstrap check has passed. */
   readonly isEmpty: boolean;
-  /** True if this node's own roster lists its data directory, and does not lack the sender as an initial member. */
+  /** True if this node's own roster lists its data directory, and lacks no initial member that is still a peer. */
   readonly isInRoster: boolean;
 }
 

@@ -196,6 +196,31 @@ suite("transport/verdict", (test) => {
     }
   });
 
+  test("[D2] until its roster has every initial member, a node also believes a survivor that joined later", async () => {
+    for (const [recorded, isBelieved] of [
+      [[1], true],
+      [[1, 2], false],
+    ] as const) {
+      const directories = new Map(
+        recorded.map((id) => [id, { id: `folder ${id}`, isRemoved: false }]),
+      );
+      const survivor = { id: 4, announces: true, identity: { initialMembers: "" } };
+      const options = [
+        { id: 1, identity: FOUNDER },
+        { id: 2, identity: FOUNDER },
+        { ...survivor, acquaintances: knowing(1, { incarnation: "other" }) },
+      ];
+      await withNodes(options, async (nodes) => {
+        const [one, neverStarted, four] = nodes as [TestNode, TestNode, TestNode];
+        one.transport.setRoster({ directories, replaces: [] });
+        one.start([one.address, neverStarted.address]);
+        four.start([one.address]);
+        await until("node 1 is refused", () => one.logged(/refuses this node/).length > 0);
+        assert.is(one.answers.includes("4 incarnation"), isBelieved);
+      });
+    }
+  });
+
   test("a report that the cluster was replaced is trusted from an address in the member list, even if --peers differs", () => {
     const replaced = { kind: "refused", code: "replaced", reason: "" } as const;
     const sender = { kind: "address", isOnlyAddress: false, hasMetPeer: true } as const;
