@@ -158,7 +158,7 @@ export interface SinkProgress extends Omit<StreamProgress, "stream"> {
   readonly name: string;
   /** The number of lost events. It may include some that the sink had stored but not confirmed. */
   readonly dropped: number;
-  /** The time at which `dropped` last rose. Absent below the feature level `historyLosses`. */
+  /** The time at which `dropped` last rose. Absent if that was below feature level 10. */
   readonly lostMs?: WallMillis;
 }
 

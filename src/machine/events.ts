@@ -64,7 +64,7 @@ export interface LockEvent<Kind extends LockEventKind = LockEventKind> extends N
   readonly node: NodeId;
   /** The boot counter of that node. */
   readonly boot: number;
-  /** The holder or requester. Below the feature `clientIdentity`, only the address of a `LOCK.*` client is known. */
+  /** The holder or requester. */
   readonly client: ClientIdentity;
   /** The node that sent the operation behind this event. 0 for expiries, for ended waits and on a single node. */
   readonly senderNode: NodeId;

@@ -205,7 +205,7 @@ export class ForwardedOperations {
 
 /**
  * [L9] Only a leader decides that another node is lost, so a forwarded decision is a former leader's, and this leader
- * decides again. Releases before 0.13.0 forward it even for a silent node, which may have opened new sessions since.
+ * decides again. The node may have opened new sessions since.
  */
 function withoutLateLoss(operation: Operation, from: NodeId): Operation {
   return operation.kind === "lock-node-lost" && operation.node !== from ? NO_OP : operation;

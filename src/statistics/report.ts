@@ -22,7 +22,7 @@ export interface PatternCounts<Counted extends TallyData = Tally> {
 
 export interface ClusterStatistics {
   readonly rows: readonly PatternCounts[];
-  /** The members that did not reply, collect no statistics or run a version before 0.14.0. */
+  /** The members that did not reply or collect no statistics. */
   readonly missingNodes: readonly NodeId[];
 }
 

@@ -25,8 +25,6 @@
  * Format 5 is format 4 with drop marks. The transaction that stores the first mark also raises the format, because an
  * older release would ignore the mark and start the group again with an empty log.
  *
- * Releases before 0.6.0 ignore and keep the log ends of peers, so those rows need no new format.
- *
  * Formats 2 and 3 store the same rows in the LMDB file `data.mdb`, and are converted to format 4 at the first
  * start (`migration.ts`). Format 2 has no feature levels. Format 1 was never released and is rejected.
  */
@@ -234,7 +232,7 @@ export interface PeerStart {
   readonly session: string;
   /** A log position that the peer is known to have reached, see `Storage.logEnd`. It is stored in a separate row. */
   readonly logEnd?: number;
-  /** The peer's IP address on its last link. It has a separate row too, which releases before 0.14.0 ignore. */
+  /** The peer's IP address on its last link. It has a separate row too. */
   readonly ip?: string;
 }
 

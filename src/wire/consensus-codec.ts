@@ -9,7 +9,7 @@
  * Log indexes and ballots are varints. `gap` is the number of log indexes skipped since the previous entry,
  * or since the start of the page. Decoded values are views into the message body, not copies.
  *
- * A heartbeat that asks for no lease has the sign bit of its time set.  The sign of an acknowledgement is ignored.
+ * A heartbeat that asks for no lease has the sign bit of its time set. The sign of an acknowledgement is ignored.
  *
  * The decoder validates each message in isolation, such as the ranges of ballots and the order of entries.
  * The Paxos group checks the message against its own state.

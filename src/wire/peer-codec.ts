@@ -198,13 +198,11 @@ const ROWS: {
       return { kind: "subscriptions-reply", id: reader.varint(), reply: readReply(reader) };
     },
   },
-  // Requires the feature `shardChannels`.
   "shard-publish": {
     code: 12,
     write: writePublished,
     read: (reader) => ({ kind: "shard-publish", ...readPublished(reader) }),
   },
-  // Requires the feature `tenants`.
   "tenant-publish": {
     code: 13,
     write(writer, published) {
@@ -217,7 +215,6 @@ const ROWS: {
       return { kind: "tenant-publish", db, sharded: readFlag(reader), ...readPublished(reader) };
     },
   },
-  // Requires the feature `leaderAnswers`.
   "wait-answer": {
     code: 14,
     write(writer, { group, boot, request, isCurrent, elsewhere, endsMs, reply }) {
@@ -242,7 +239,6 @@ const ROWS: {
       };
     },
   },
-  // Requires the feature `clientIdentity`.
   "client-admin": {
     code: 27,
     write(writer, { id, args, client }) {
@@ -255,13 +251,11 @@ const ROWS: {
       return { kind: "client-admin", id, args: readTexts(reader), client: reader.text() };
     },
   },
-  // Requires the feature `memberDirectories`.
   "log-end": {
     code: 28,
     write: (writer, { logEnd }) => writer.varint(logEnd),
     read: (reader) => ({ kind: "log-end", logEnd: reader.varint() }),
   },
-  // These messages require the feature `placement`.
   ...REMOTE_ROWS,
 };
 

@@ -26,9 +26,9 @@ export interface PeerRequest {
   /** True for a read-only operation, which needs no log entry. */
   readonly read: boolean;
   readonly operation: Operation;
-  /** The client that sent a write, or "". It needs the feature `clientIdentity`. */
+  /** The client that sent a write, or "". */
   readonly client: ClientIdentity;
-  /** The name of a write from an agent. It needs the feature `receipts`. */
+  /** The name of a write from an agent. */
   readonly name: CommandName | null;
 }
 
@@ -49,7 +49,7 @@ export interface ForwardMessage {
   readonly floor: number;
   /** The time remaining until the first request's deadline. It is a duration because the nodes' clocks differ. */
   readonly deadlineMs: Millis;
-  /** Not empty. More than one request needs the feature `forwardBatches`. */
+  /** Not empty. */
   readonly requests: readonly PeerRequest[];
 }
 
@@ -66,10 +66,7 @@ export interface ForwardedMessage {
   readonly outcome: "reply" | "refused";
   /** For refused operations, the leader according to the replying node, or 0 if unknown. */
   readonly leader: NodeId;
-  /**
-   * The replies for the clients, or the reasons if the operations were refused. Not empty. More than one reply needs the
-   * feature `forwardBatches`.
-   */
+  /** The replies for the clients, or the reasons if the operations were refused. Not empty. */
   readonly replies: readonly Reply[];
 }
 
@@ -137,7 +134,7 @@ export interface AdminMessage {
   readonly args: readonly string[];
 }
 
-/** An {@link AdminMessage} that names the client that sent the command. It needs the feature `clientIdentity`. */
+/** An {@link AdminMessage} that names the client that sent the command. */
 export interface ClientAdminMessage extends Omit<AdminMessage, "kind"> {
   readonly kind: "client-admin";
   readonly client: ClientIdentity;
@@ -190,7 +187,7 @@ export interface SubscriptionsReplyMessage {
 
 /**
  * The sender's count of durable commits (`Storage.logEnd`), which covers every Paxos vote in the same batch of messages
- * [D3]. It comes first in its batch, and needs the feature `memberDirectories`.
+ * [D3]. It comes first in its batch.
  */
 export interface LogEndMessage {
   readonly kind: "log-end";

@@ -2,7 +2,7 @@
 import type { NodeStatus } from "../../admin/status.ts";
 import { groupBy } from "../../base/collections/group-by.ts";
 
-/** Returns one sentence for each such option.  */
+/** Returns one sentence for each such option. */
 export function optionWarnings(
   statuses: readonly Pick<NodeStatus, "node" | "options">[],
 ): string[] {

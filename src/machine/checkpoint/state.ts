@@ -80,11 +80,11 @@ export interface MachineMeta {
   readonly flushedBelow: readonly number[];
   /** Script rows with a lower id were flushed but may still be on disk. */
   readonly scriptsFlushedBelow: number;
-  /** The memory limit that the last entry set. 0 below the feature `keptStateBytesMax`. */
+  /** The memory limit that the last entry set. 0 if stored below feature level 2. */
   readonly stateBytesMax: number;
   /** The tenants' restricted scripts and older debts, see `machine/access/tenant-work.ts`. Absent if there are none. */
   readonly tenantDebts?: readonly TenantDebt[];
-  /** See `machine/checks/fingerprint.ts`. Absent below the feature `replicaChecks`. */
+  /** See `machine/checks/fingerprint.ts`. Absent if stored below feature level 11. */
   readonly fingerprint?: number;
   /** The last deadlocks that were broken, oldest first. */
   readonly deadlocks: readonly DeadlockRecord[];

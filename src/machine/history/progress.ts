@@ -13,7 +13,7 @@ export interface Progress {
   readonly resumeAfter?: number;
 }
 
-/** Returns a sink's progress with `count` more lost events.  */
+/** Returns a sink's progress with `count` more lost events. */
 export function withLoss(sink: SinkProgress, count: number, lostMs: WallMillis): SinkProgress {
   if (count <= 0) return sink;
   return { ...sink, dropped: sink.dropped + count, lostMs };

@@ -69,10 +69,7 @@ function without(items: readonly string[], places: ReadonlySet<number>): string[
   return items.filter((_, at) => !places.has(at));
 }
 
-/**
- * Counts the elements that a command scans, and returns an error if there are too many. No value is that
- * large before the feature `longLists`.
- */
+/** Counts the elements that a command scans, and returns an error if there are too many. */
 export function scanError(counter: { scanned: number }, elements: number): ErrorReply | null {
   if (elements > LIST_SCANNED_MAX) return LIST_SCAN_TOO_LONG;
   counter.scanned += Math.max(0, elements);

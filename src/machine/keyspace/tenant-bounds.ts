@@ -15,7 +15,7 @@ export interface TenantBounds extends QuotaAmounts {
   readonly name: string;
   /** The quotas of all groups together. */
   readonly total: QuotaAmounts;
-  /** False if the quotas were set below the feature `pooledQuotas`; see `tenant-quotas.ts`. */
+  /** False if the quotas were set below feature level 16; see `tenant-quotas.ts`. */
   readonly isExact: boolean;
   /** How many groups share the limits. */
   readonly groups: number;

@@ -68,7 +68,7 @@ export interface PacketHead {
   readonly groups: number;
   /** Set only if a multi-key command caused the transfer: the database of that command. */
   readonly tiedFor?: number | undefined;
-  /** The source group's encoded `VoteFence`, see `redlock-votes.ts`. Absent below the feature `voteFence`. */
+  /** The source group's encoded `VoteFence`, see `redlock-votes.ts`. Absent if stored below feature level 5. */
   readonly voteFence?: string | undefined;
   /**
    * The number of Redlock votes that make a lock in the source group, see `vote-tally.ts`. Absent if it counts no

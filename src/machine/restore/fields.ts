@@ -70,7 +70,7 @@ export const loadedRecord = unionOf("type", {
   user: { name: key, fields: texts },
   tenant: { name: key, fields: texts },
   script: { owner: db, body: script },
-  /** A hash with field TTLs. It needs the feature `fieldExpiry`. */
+  /** A hash with field TTLs. */
   "leased-hash": { db, key, ttlMs, fields: listOf(recordOf({ field: value, value, ttlMs })) },
 });
 
