@@ -47,7 +47,9 @@ export function provesReplacement(
 }
 
 export function initialMemberIds({ initialMembers }: Identity): NodeId[] {
-  return initialMembers === "" ? [] : initialMembers.split(",").map((each) => parseInt(each, 10));
+  return initialMembers === ""
+    ? []
+    : initialMembers.split(",").map((each) => Number(each.split("=")[0]));
 }
 
 function isInitialMember(identity: Identity, node: NodeId): boolean {

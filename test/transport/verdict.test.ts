@@ -191,6 +191,8 @@ suite("transport/verdict", (test) => {
         one.transport.setRoster({ directories, replaces: [] });
         for (const node of [two, one]) node.start([one.address, two.address]);
         await until("node 1 is refused", () => one.logged(/refuses this node/).length > 0);
+        // Node 1 may have dialled first. It believes a node that it has met only when that node calls.
+        if (isBelieved) await hears(one, "2 incarnation");
         assert.is(one.answers.includes("2 incarnation"), isBelieved);
       });
     }
