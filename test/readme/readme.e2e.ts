@@ -153,7 +153,7 @@ suite(
         for (const text of [
           `Paxlock ${VERSION} runs 3 nodes; data and logs in ${data}, pid `,
           ...[0, 1, 2].map((step) => `is up at 127.0.0.1:${stage.port + step}, pid `),
-          `redis-cli -p ${stage.port} SET my-lock me NX PX 30000`,
+          `redis-cli -p ${stage.agentPort} SET my-lock me NX PX 30000`,
         ]) {
           assert.match(stage.log, text);
         }

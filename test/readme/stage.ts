@@ -51,7 +51,7 @@ const READY_LINES = [/^\{.*"msg":"ready".*\}$/m, /^ready; try: /m];
 export class Stage {
   readonly folder: string;
   readonly port: number;
-  readonly #agentPort: number;
+  readonly agentPort: number;
   readonly #programs: string;
   /** Environment variables for every command, including those that the page has exported. */
   readonly variables: Record<string, string> = {};
@@ -60,7 +60,7 @@ export class Stage {
   readonly #beside: ManagedProcess[] = [];
 
   private constructor(folder: string, port: number, agentPort: number) {
-    this.#agentPort = agentPort;
+    this.agentPort = agentPort;
     this.folder = join(folder, "reader");
     this.port = port;
     this.#programs = join(folder, "programs");
@@ -120,7 +120,7 @@ export class Stage {
         ported = ported.replace(pattern, String(this.port + distance + step));
       }
     }
-    ported = ported.replace(AGENT_PORT, String(this.#agentPort));
+    ported = ported.replace(AGENT_PORT, String(this.agentPort));
     return ported.replace(HTTP_PORT, String(this.port + PORTS - 1));
   }
 
@@ -172,7 +172,7 @@ export class Stage {
     const [command, first] = npm === undefined ? ["npm", []] : [process.execPath, [npm]];
     const directory = join(this.folder, "paxlock-data");
     const options = ["--port", String(this.port), "--dir", directory];
-    options.push("--agent-port", String(this.#agentPort));
+    options.push("--agent-port", String(this.agentPort));
     await this.#started(
       new ManagedProcess({
         command,

@@ -38,11 +38,10 @@ const ADVICE = "add a scenario to test/upgrade/hidden-commands.ts";
  */
 const JSON_WRITERS = [
   ...["counter-mark", "records"].map((name) => `machine/abandon/${name}.ts`),
+  "machine/cluster/member-directories.ts",
   ...["outbox", "settings"].map((name) => `machine/history/${name}.ts`),
   "machine/keyspace/tenant-quotas.ts",
-
   "machine/locks/pops/elements.ts",
-  "machine/cluster/member-directories.ts",
   ...["map-operations", "ownership", "packet"].map((name) => `machine/moves/${name}.ts`),
   "machine/old-data/pop-arguments.ts",
   ...["horizons", "moved-receipts"].map((name) => `machine/receipts/${name}.ts`),
