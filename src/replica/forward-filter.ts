@@ -33,10 +33,12 @@ export class ForwardFilter {
     const { machine, members } = this.#group;
     const { nodes } = machine.inspect.clusterNodes;
     if (nodes.length > 0) return nodes.includes(node);
-    if (members.some(({ id }) => id === node)) return true;
+    const member = members.find(({ id }) => id === node);
     // The group's first node list may predate a node's addition, and would then discard that node's stored replies.
+    // Such a node can be a member of group 0 already, but is not promoted before that list.
+    if (this.#hooks.hasPlacement()) return member?.voter === true;
     // This node may not know yet that placement is on. A former member is let through, because the state machine runs
     // none of its writes.
-    return !this.#hooks.hasPlacement() && machine.inspect.isRetired(node);
+    return member !== undefined || machine.inspect.isRetired(node);
   }
 }

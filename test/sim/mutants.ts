@@ -340,6 +340,13 @@ export const MUTANTS: readonly Mutant[] = [
     scenario: { file: "router/moves.test.ts", title: "with a lower feature level" },
   },
   {
+    title: "a new member writes before the first node list of group 0 [G3]",
+    file: "replica/forward-filter.ts",
+    find: "return member?.voter === true;",
+    replace: "return member !== undefined;",
+    scenario: { file: "cluster/placement/hosting.test.ts", title: "predates a new member" },
+  },
+  {
     title: "emptied nodes that have bootstrapped again doubt the survivor [D2]",
     file: "transport/admission.ts",
     find: " && !isAwaited;",

@@ -6,14 +6,15 @@ import { isError, OK } from "../../../src/base/reply.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import type { PaxosMessage } from "../../../src/paxos/messages.ts";
 import { set } from "../../machine/machine-fixture.ts";
-import type { ClusterWorld, TestNode } from "../../replica/cluster-world.ts";
-import { textOf } from "../../replica/cluster-world.ts";
+import type { TestNode } from "../../replica/cluster-world.ts";
+import { ClusterWorld, textOf } from "../../replica/cluster-world.ts";
 import { acquire, LockClient, release } from "../../replica/lock-world.ts";
 import { get, setNx } from "../../replica/world.ts";
 import { suite } from "../../support/suite.ts";
 import {
   assertIntact,
   deliver,
+  edit,
   moveTo,
   placedWorld,
   replicasOf,
@@ -35,6 +36,23 @@ function repliesTo(
   return node.sent
     .flatMap(({ to, messages }) => (to === 3 ? messages : []))
     .flatMap((sent) => (sent.kind === "paxos" && sent.group === 1 ? sent.message : []));
+}
+
+/** Four nodes that have just turned placement on. Group 0 has no node list yet. */
+function justPlaced(): { readonly world: ClusterWorld; readonly leader: TestNode } {
+  const world = ClusterWorld.ready({ nodes: 4, groups: 1 });
+  const leader = world.leader(0);
+  edit(world, { kind: "replicas", count: 3, hosts: [[1, 2, 3]] });
+  assert.equal(leader.group(0).summary.clusterNodes, []);
+  return { world, leader };
+}
+
+/** Delivers a copy of the first write of node `from` to group 0. */
+function forwardAppend(leader: TestNode, from: number): void {
+  const operation: Operation = { kind: "append", db: 0, key: "runs", value: "x" };
+  const header = { group: 0, boot: 1, attempt: 1, floor: 1, deadlineMs: 1_000 };
+  const requests = [{ read: false, operation, client: "", name: null }];
+  deliver(leader, from, { kind: "forward", ...header, sequence: 1, requests });
 }
 
 suite("cluster/hosting", (test) => {
@@ -348,6 +366,36 @@ suite("cluster/hosting", (test) => {
     send(1);
     send(2);
     assert.is(world.answered(leader.read(1, get("order"))), "12");
+  });
+
+  test("[G3] a first node list that predates a new member of group 0 does not let its write run twice", () => {
+    const { world, leader } = justPlaced();
+    const stale = { asOf: leader.group(0).machine.appliedIndex, nodes: [1, 2, 3, 4] };
+    assert.is(leader.group(0).changeMembers({ kind: "add", id: 5, address: "host:5" }), null);
+    leader.core.wake(0);
+    world.until("node 5 is a member", () => leader.core.members.length === 5);
+    forwardAppend(leader, 5);
+    assert.is(world.answered(leader.write(0, { kind: "cluster-nodes", ...stale })), 1);
+    world.until("group 0 lists node 5", () => leader.group(0).summary.clusterNodes.includes(5));
+    settle(world);
+
+    forwardAppend(world.leader(0), 5);
+    world.pass(20);
+    assert.is(world.answered(leader.read(0, get("runs"))), "x");
+  });
+
+  test("[G3] the first node list of group 0 does not readmit a node that is being removed", () => {
+    const { world, leader } = justPlaced();
+    const others = world.up.filter((node) => node !== leader);
+    const { id } = present(others[0], "a follower");
+    for (const { disk } of others) disk.stuck = true;
+    assert.is(leader.group(0).changeMembers({ kind: "remove", id }), null);
+    leader.core.wake(0);
+    world.pass(300);
+    for (const { disk } of others) disk.release();
+
+    world.until("group 0 has a list", () => leader.group(0).summary.clusterNodes.length > 0);
+    assert.ok(leader.group(0).machine.inspect.isRetired(id));
   });
 
   test("[G3] a group admits a new node after fencing the Redlock votes, and rejects a node that has left", () => {
