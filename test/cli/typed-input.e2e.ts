@@ -37,7 +37,7 @@ suite(
 
     test("an option before the command is reported without its value", async () => {
       const { stderr } = await runPaxlock(["--requirepass=s3cret"]);
-      assert.match(stderr, "paxlock serve --requirepass=…;");
+      assert.match(stderr, "paxlock serve --requirepass…;");
     });
 
     test("--nx-wait-keys and locks --match use every pattern of a list", () =>

@@ -227,7 +227,7 @@ export function paxlockCommand(
     ? [fileURLToPath(new URL("dist/cli/main.js", root))]
     : ["--import", import.meta.resolve("tsx"), fileURLToPath(new URL("src/cli/main.ts", root))];
   const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith("PAXLOCK_"));
-  const first = args[0] === "serve" && root.href === ROOT.href ? { PAXLOCK_BOOTSTRAP: "yes" } : {};
+  const first = args[0] === "serve" ? { PAXLOCK_BOOTSTRAP: "yes" } : {};
   return {
     command: process.env["SERVER_NODE"] ?? process.execPath,
     args: [...entry, ...args],

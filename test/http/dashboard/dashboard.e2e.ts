@@ -406,7 +406,7 @@ suite(
             await page.locator(".labels", { hasText: "theirs" }).waitFor();
             assert.is(await page.getByText("mine").count(), 0);
           },
-          { login: "orders:x" },
+          { login: "orders:x", hasFailures: true },
         );
         await stage.page("", async (page) => {
           await page.getByText(problem).waitFor();
