@@ -163,7 +163,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "client/holding/session-keeper.ts",
     find: '    if (replies.some((reply) => reply !== 1)) this.#lose("not-holder");\n',
     replace: "",
-    known: "mutant-11",
+    known: "mutant-278",
     runs: 400,
     flags: CLIENTS,
   },
@@ -309,6 +309,14 @@ export const MUTANTS: readonly Mutant[] = [
     file: "replica/proposer.ts",
     find: "if (id !== self) level = Math.min(level, outbound.releaseLevelOf(id));",
     replace: "if (id === self) level = Math.max(level, outbound.releaseLevelOf(id));",
+    // Without placement, group 0 checks the members of every group again.
+    also: [
+      {
+        file: "replica/proposer.ts",
+        find: "Math.min(level, this.#levelOfAllGroups())",
+        replace: "level",
+      },
+    ],
   },
   {
     title: "only group 0 obeys a hold of the feature level",
@@ -353,7 +361,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: ";",
     scenario: {
       file: "transport/verdict.test.ts",
-      title: "an initial member that the roster lacks",
+      title: "also believes a survivor that joined later",
     },
   },
   {
