@@ -31,8 +31,8 @@ import { feedOwnershipOf } from "./feed-buffer.ts";
 /** A filter with more name hashes than this is sent at most once per tick. */
 const SMALL_FILTER_BUCKETS = 64;
 
-/** A host answers every poll within one lease period. */
-const SILENT_LEASES = 2;
+/** A host answers its first poll at once, and every later one within one lease period. */
+const SILENT_LEASES = { first: 1, later: 2 } as const;
 
 const LEADER_LEASES = 10;
 
@@ -59,6 +59,7 @@ export class FeedClient {
   #ownership: Omit<FeedOwnership, "slots">;
   #host: NodeId = 0;
   #hostSinceTick = 0;
+  #hasHostReplied = false;
   /** The hosts that could not continue at the cursor. */
   readonly #failedHosts = new Set<NodeId>();
   /** How often the wait for a host has doubled, because needed events arrived after their host was replaced. */
@@ -129,6 +130,7 @@ export class FeedClient {
     if (boot !== this.#context.boot) return;
     if (result.outcome === "events") this.#adaptPatience(from, id, result);
     if (from !== this.#host) return;
+    this.#hasHostReplied = true;
     const isLatest = id === this.#pollId && !this.#needsPoll;
     if (isLatest) this.#needsPoll = true;
     if (result.outcome === "events") this.#receiveEvents(filterVersion, result);
@@ -145,9 +147,8 @@ export class FeedClient {
     if ((this.cursor ?? 0) >= this.#target.index) this.#target = { index: appliedIndex, tick };
     if (this.#host === 0) return;
     const isLagging = (tick - this.#target.tick) * timings.tickMs > this.#patienceMs;
-    const isSilent =
-      !this.#needsPoll &&
-      (tick - this.#polledTick) * timings.tickMs > SILENT_LEASES * this.#patienceMs;
+    const silentMsMax = SILENT_LEASES[this.#hasHostReplied ? "later" : "first"] * this.#patienceMs;
+    const isSilent = !this.#needsPoll && (tick - this.#polledTick) * timings.tickMs > silentMsMax;
     // The leader serves the feed only temporarily. After a while, a follower is tried again.
     const usedMs = (tick - this.#hostSinceTick) * timings.tickMs;
     const sparesLeader = this.#host === leader && usedMs > LEADER_LEASES * leaseMs;
@@ -282,6 +283,7 @@ export class FeedClient {
     // The filter that was sent to the previous host stays valid only up to its recorded log index.
     this.filterChanged();
     this.#host = host;
+    this.#hasHostReplied = false;
     this.#hostSinceTick = this.#context.tick;
     this.#sentVersion = 0;
     this.#needsPoll = true;
