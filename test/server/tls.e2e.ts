@@ -92,7 +92,7 @@ suite(
 
           // The first address has no node, and the CA file is saved as Windows saves it.
           const ca = join(folder, "ca.txt");
-          await writeFile(ca, `\uFEFF${readFileSync(client.ca, "utf8")}`, "utf16le");
+          await writeFile(ca, `\uFEFF${readFileSync(client.ca, "utf8").replaceAll("\n", "\r\n")}`);
           const urls = ["--address", `${HOST}:${await freePort()},rediss://${HOST}:${port}`];
           const identity = ["--tls-cert-file", client.cert, "--tls-key-file", client.key];
           const trust = ["--tls-ca-cert-file", ca];
