@@ -93,7 +93,7 @@ services:
     ports: ["127.0.0.1:9090:9090"]
     volumes:
       - ./prometheus.yaml:/etc/prometheus/prometheus.yaml:ro
-      - ./alerts.yaml:/etc/prometheus/alerts.yaml:ro
+      - ./helm/files/alerts.yaml:/etc/prometheus/alerts.yaml:ro
     secrets: [password]
   grafana:
     image: grafana/grafana:latest
@@ -106,7 +106,7 @@ services:
     volumes:
       - ./grafana/datasource.yaml:/etc/grafana/provisioning/datasources/paxlock.yaml:ro
       - ./grafana/dashboards.yaml:/etc/grafana/provisioning/dashboards/paxlock.yaml:ro
-      - ./grafana/dashboard.json:/etc/paxlock-dashboards/dashboard.json:ro
+      - ./helm/files/dashboard.json:/etc/paxlock-dashboards/dashboard.json:ro
     depends_on: [prometheus]
   postgres:
     image: postgres:17-alpine

@@ -1,6 +1,6 @@
 /** Lints and renders the chart, and checks the result against the Kubernetes API and the node's options. */
 // runner: slow
-import { readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import type { StatefulSet } from "kubernetes-types/apps/v1.d.ts";
 import type { Job } from "kubernetes-types/batch/v1.d.ts";
@@ -234,14 +234,22 @@ suite(
       }
     });
 
-    test("the alerts and the dashboard are those of docker/", () => {
-      const resources = render(EVERYTHING);
+    test("the chart has no symbolic links, which Flux and npm drop", () => {
+      const entries = readdirSync(CHART, { recursive: true, withFileTypes: true });
+      assert.equal(
+        entries.filter((entry) => entry.isSymbolicLink()),
+        [],
+      );
+    });
+
+    test("the alerts and the dashboard are the chart's files", () => {
+      const resources = render({ monitoring: { alerts: true, dashboard: true } });
       assert.equal(
         find<{ spec: unknown }>(resources, "PrometheusRule").spec,
-        parse(read("alerts.yaml")),
+        parse(read("helm/files/alerts.yaml")),
       );
       const { data } = find<ConfigMap>(resources, "ConfigMap", "paxlock-dashboard");
-      assert.is(data?.["paxlock.json"], read("grafana/dashboard.json"));
+      assert.is(data?.["paxlock.json"], read("helm/files/dashboard.json"));
     });
 
     test("invalid values are rejected by name", () => {

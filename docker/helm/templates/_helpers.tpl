@@ -171,8 +171,3 @@ kind: RoleBinding
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }} }
 subjects: [{ kind: ServiceAccount, name: {{ $name }}, namespace: {{ $.Release.Namespace | quote }} }]
 {{- end }}
-
-{{/* Takes the context and a name. The files are symbolic links, which npm does not pack. */}}
-{{- define "paxlock.file" -}}
-{{ (first .).Files.Get (print "files/" (last .)) | required (printf "the chart lacks files/%s; copy it from the directory above the chart" (last .)) }}
-{{- end }}

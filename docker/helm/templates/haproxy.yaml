@@ -1,7 +1,7 @@
 {{- if and .Values.haproxy.enabled (not .Values.sidecar.secret) }}
 {{- $name := include "paxlock.name" . }}
 {{- $metadata := include "paxlock.metadata" (list . "-haproxy") }}
-{{- $config := include "paxlock.file" (list . "haproxy.cfg") }}
+{{- $config := .Files.Get "files/haproxy.cfg" }}
 apiVersion: v1
 kind: ConfigMap
 {{ $metadata }}

@@ -32,7 +32,7 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata: {{ toJson $metadata }}
-spec: {{- include "paxlock.file" (list . "alerts.yaml") | nindent 2 }}
+spec: {{- .Files.Get "files/alerts.yaml" | nindent 2 }}
 {{- end }}
 {{- if $monitoring.dashboard }}
 ---
@@ -41,6 +41,6 @@ kind: ConfigMap
 {{ include "paxlock.metadata" (list . "-dashboard") }}
     grafana_dashboard: "1"
 data:
-  paxlock.json: {{ include "paxlock.file" (list . "dashboard.json") | quote }}
+  paxlock.json: {{ .Files.Get "files/dashboard.json" | quote }}
 {{- end }}
 {{- end }}

@@ -1,4 +1,4 @@
-/** Finds the problems that the Overview reports. The thresholds are those of `docker/alerts.yaml`. */
+/** Finds the problems that the Overview reports. The thresholds are those of `docker/helm/files/alerts.yaml`. */
 import type { HistoryAnswer } from "../../../base/history-query.ts";
 import type { HistoryStatus } from "../../../base/history-sink.ts";
 import type { ClusterView } from "../../../commands/paxos/cluster-view.ts";
