@@ -80,7 +80,7 @@ suite(
         first: [troubled, "HistoryLag", "TenantNearLimit"],
         second: [troubled, "HistoryLag", "TenantNearLimit"],
       });
-      assert.not.match(readFileSync(rules, "utf8"), /\b(?:by|on) \((?!job\b)/);
+      assert.not.match(readFileSync(rules, "utf8"), /\b(?:by|on) \((?!job, namespace\b)/);
     });
 
     test("a short lease raises one alert that names its pattern, whichever nodes report it", async () => {
@@ -174,10 +174,38 @@ suite(
         ],
         promql_expr_test: [
           {
-            expr: "group by (instance) (ALERTS)",
+            expr: 'group by (instance) (ALERTS{alertname="PaxlockNodeDown"})',
             eval_time: "20m",
             exp_samples: ["never-up", "died"].map((name) => ({
               labels: `{instance="${name}"}`,
+              value: 1,
+            })),
+          },
+        ],
+      });
+    });
+
+    test("a cluster whose nodes are all dead or gone raises a critical alert in its namespace", async () => {
+      const clusters = {
+        gone: ["1 stale", "1 stale"],
+        dead: ["1 0+0x19", "1 0+0x19"],
+        degraded: ["1 0+0x19", "1+0x20"],
+        moved: ["1 stale", "_ 1+0x19"],
+      };
+      await check({
+        interval: "1m",
+        input_series: Object.entries(clusters).flatMap(([namespace, nodes]) =>
+          nodes.map((values, node) => ({
+            series: `up{job="paxlock",namespace="${namespace}",instance="${node}"}`,
+            values,
+          })),
+        ),
+        promql_expr_test: [
+          {
+            expr: 'count by (namespace) (ALERTS{severity="critical",alertstate="firing"})',
+            eval_time: "20m",
+            exp_samples: ["gone", "dead"].map((name) => ({
+              labels: `{namespace="${name}"}`,
               value: 1,
             })),
           },

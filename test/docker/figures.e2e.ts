@@ -37,7 +37,7 @@ interface Selector {
 const folder = new URL("../../docker/", import.meta.url);
 
 /** Labels that Prometheus adds when it scrapes. */
-const OWN_LABELS = ["instance", "job"];
+const OWN_LABELS = ["instance", "job", "namespace"];
 
 async function dashboardQueries(): Promise<Query[]> {
   const { panels } = JSON.parse(

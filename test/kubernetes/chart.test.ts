@@ -252,6 +252,13 @@ suite(
       assert.is(data?.["paxlock.json"], read("helm/files/dashboard.json"));
     });
 
+    test("with the PodMonitor, the alert for a dead cluster expects the release's own job", () => {
+      assert.match(
+        JSON.stringify(find(render(EVERYTHING), "PrometheusRule")),
+        String.raw`"expr":"absent(paxlock_info{job=\"paxlock/default/paxlock\",namespace=\"default\"})"`,
+      );
+    });
+
     test("invalid values are rejected by name", () => {
       for (const [values, message] of [
         [{ replicas: 2 }, /replicas/],

@@ -1,5 +1,6 @@
 # Prometheus alerting rules. None fires for a healthy cluster. Each states the effect on clients and what to do.
-# Scrape each cluster as its own job, with a name that starts with "paxlock". Every alert has the label job.
+# Scrape each cluster as its own job, with a name that starts with "paxlock". Every alert has the label job,
+# and the label namespace if the targets have it.
 groups:
   - name: paxlock
     rules:
@@ -7,12 +8,23 @@ groups:
         # In a job with another name, a target counts as a node for a day after it last responded as one.
         expr: >
           up{job=~"paxlock.*"} == 0
-          or (up == 0 and on (job, instance) last_over_time(paxlock_info[1d]))
+          or (up == 0 and on (job, namespace, instance) last_over_time(paxlock_info[1d]))
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} is not responding"
           action: "The cluster keeps working while a majority of each group's hosts is up. Restart the node. If its disk is lost, replace the node."
+
+      - alert: PaxlockClusterDown
+        # Targets that have disappeared, such as pending pods, count for a day.
+        expr: >
+          group by (job, namespace) (last_over_time(up{job=~"paxlock.*"}[1d]) or last_over_time(paxlock_info[1d]))
+          unless on (job, namespace) (up == 1 or paxlock_info)
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "No node of {{ $labels.job }} is responding, so clients probably cannot acquire locks"
+          action: "Start the nodes. If they are running, check the scrape's network, password and CA. If the cluster was retired, silence this alert for a day."
 
       - alert: PaxlockGroupWithoutLeader
         expr: paxlock_group_leaderless == 1
@@ -55,7 +67,7 @@ groups:
 
       - alert: PaxlockFrequentElections
         # A rolling restart causes two elections per group. The minimum ignores a node that is catching up on old ones.
-        expr: min by (job, group) (increase(paxlock_group_ballots_total[10m])) > 6
+        expr: min by (job, namespace, group) (increase(paxlock_group_ballots_total[10m])) > 6
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -99,8 +111,8 @@ groups:
       - alert: PaxlockNodeBehind
         # Compare with one minute ago: nodes are scraped at different times, and a busy cluster moves on in between.
         expr: >
-          max by (job, group) (paxlock_group_applied_entries_total offset 1m)
-          - on (job, group) group_right paxlock_group_applied_entries_total > 10000
+          max by (job, namespace, group) (paxlock_group_applied_entries_total offset 1m)
+          - on (job, namespace, group) group_right paxlock_group_applied_entries_total > 10000
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -108,7 +120,7 @@ groups:
           action: "This node cannot take over promptly if another node fails. Check its CPU and network before you restart any other node."
 
       - alert: PaxlockLeaseTooShort
-        expr: max by (job, tenant, db, pattern) (paxlock_pattern_lease_too_short) == 1
+        expr: max by (job, namespace, tenant, db, pattern) (paxlock_pattern_lease_too_short) == 1
         labels: { severity: warning }
         annotations:
           summary: "The lease of {{ $labels.pattern }}{{ if $labels.tenant }} in tenant {{ $labels.tenant }}{{ end }} is too short for its work, which may run twice"
@@ -116,7 +128,7 @@ groups:
 
       - alert: PaxlockLongWaits
         # One long wait, such as that of a new leader in an election, leaves the metric after six minutes.
-        expr: max by (job, tenant, db, pattern) (paxlock_pattern_wait_p99_seconds) > 30
+        expr: max by (job, namespace, tenant, db, pattern) (paxlock_pattern_wait_p99_seconds) > 30
         for: 10m
         labels: { severity: warning }
         annotations:
@@ -124,7 +136,7 @@ groups:
           action: "Run paxlock locks --queued to find the holders. Shorten their work, or use more specific locks."
 
       - alert: PaxlockWaitsTimeOut
-        expr: max by (job, tenant, db, pattern) (paxlock_pattern_timed_out_ratio) > 0.05
+        expr: max by (job, namespace, tenant, db, pattern) (paxlock_pattern_timed_out_ratio) > 0.05
         for: 10m
         labels: { severity: warning }
         annotations:
@@ -132,7 +144,7 @@ groups:
           action: "Run paxlock locks --queued to find the holders. If standby workers are meant to time out, silence this pattern."
 
       - alert: PaxlockDeadlocks
-        expr: sum by (job) (increase(paxlock_deadlocks_total[10m])) > 0
+        expr: sum by (job, namespace) (increase(paxlock_deadlocks_total[10m])) > 0
         labels: { severity: warning }
         annotations:
           summary: "Requests have failed with DEADLOCK in the last ten minutes"
@@ -141,8 +153,8 @@ groups:
       - alert: PaxlockTenantRequestSpike
         # Compares with the busiest quarter of an hour of the previous day, so that daily peaks raise no alert.
         expr: >
-          max by (job, tenant) (avg_over_time(paxlock_tenant_used{resource="rate"}[2m])) > 100
-          > 3 * max by (job, tenant) (quantile_over_time(0.99, paxlock_tenant_used{resource="rate"}[1d] offset 30m))
+          max by (job, namespace, tenant) (avg_over_time(paxlock_tenant_used{resource="rate"}[2m])) > 100
+          > 3 * max by (job, namespace, tenant) (quantile_over_time(0.99, paxlock_tenant_used{resource="rate"}[1d] offset 30m))
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -151,7 +163,7 @@ groups:
 
       - alert: PaxlockTenantNearLimit
         expr: >
-          max by (job, tenant, resource) (avg_over_time(paxlock_tenant_used[2m]) / paxlock_tenant_limit) > 0.8
+          max by (job, namespace, tenant, resource) (avg_over_time(paxlock_tenant_used[2m]) / paxlock_tenant_limit) > 0.8
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -167,7 +179,7 @@ groups:
           action: "Read the error in INFO history. Repair the sink before --history-buffer is full."
 
       - alert: PaxlockHistoryLag
-        expr: max by (job, sink) (paxlock_history_lag_seconds) > 120
+        expr: max by (job, namespace, sink) (paxlock_history_lag_seconds) > 120
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -175,14 +187,14 @@ groups:
           action: "Check the load of the database, and that all nodes have the same --history."
 
       - alert: PaxlockHistoryGap
-        expr: max by (job, sink) (delta(paxlock_history_dropped_events[15m])) > 0
+        expr: max by (job, namespace, sink) (delta(paxlock_history_dropped_events[15m])) > 0
         labels: { severity: warning }
         annotations:
           summary: "The history sink {{ $labels.sink }} has a gap"
           action: "Repair the sink. To survive longer outages, raise --history-buffer or narrow --history-keys."
 
       - alert: PaxlockPeerLinkDown
-        expr: count by (job, peer) (paxlock_peer_connected == 0 unless ignoring (reason) paxlock_peer_rejected == 1)
+        expr: count by (job, namespace, peer) (paxlock_peer_connected == 0 unless ignoring (reason) paxlock_peer_rejected == 1)
         for: 2m
         labels: { severity: warning }
         annotations:
@@ -198,7 +210,7 @@ groups:
           action: "Run paxlock status, which names the setting or certificate to correct."
 
       - alert: PaxlockClusterIdsDiffer
-        expr: count by (job) (count by (job, cluster) (paxlock_info)) > 1
+        expr: count by (job, namespace) (count by (job, namespace, cluster) (paxlock_info)) > 1
         for: 5m
         labels: { severity: critical }
         annotations:
@@ -206,7 +218,7 @@ groups:
           action: "Compare the cluster label of paxlock_info, and keep clients away from the wrong nodes. After a split or a restore, scrape each cluster as its own job."
 
       - alert: PaxlockMembersDiffer
-        expr: max by (job) (paxlock_members_checksum) != min by (job) (paxlock_members_checksum)
+        expr: max by (job, namespace) (paxlock_members_checksum) != min by (job, namespace) (paxlock_members_checksum)
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -232,7 +244,7 @@ groups:
           action: "Replace the file that paxlock status names, or delete an unused authority from it. Do not restart nodes first: their open links still work."
 
       - alert: PaxlockAgentCannotLogIn
-        expr: sum by (job) (paxlock_agents_login_failing) > 0
+        expr: sum by (job, namespace) (paxlock_agents_login_failing) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -240,7 +252,7 @@ groups:
           action: "Run paxlock agents, and install the current password on the listed hosts."
 
       - alert: PaxlockAgentHasOneNode
-        expr: sum by (job) (paxlock_agents_with_one_node) > 0
+        expr: sum by (job, namespace) (paxlock_agents_with_one_node) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -258,9 +270,9 @@ groups:
       - alert: PaxlockBackupTooOld
         # For hourly backups, of which one may fail. A new cluster gets the same time for its first backup.
         expr: >-
-          time() - max by (job) (paxlock_last_backup_timestamp_seconds > 0) > 3 * 3600
-          or max by (job) (paxlock_last_backup_timestamp_seconds) == 0
-          and max by (job) (last_over_time(paxlock_last_backup_timestamp_seconds[1h] offset 3h))
+          time() - max by (job, namespace) (paxlock_last_backup_timestamp_seconds > 0) > 3 * 3600
+          or max by (job, namespace) (paxlock_last_backup_timestamp_seconds) == 0
+          and max by (job, namespace) (last_over_time(paxlock_last_backup_timestamp_seconds[1h] offset 3h))
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -268,7 +280,7 @@ groups:
           action: "Check the job that runs paxlock backup."
 
       - alert: PaxlockRestoreIncomplete
-        expr: max by (job) (paxlock_restore_incomplete) == 1
+        expr: max by (job, namespace) (paxlock_restore_incomplete) == 1
         for: 5m
         labels: { severity: critical }
         annotations:
@@ -276,7 +288,7 @@ groups:
           action: "Run paxlock restore. Running it again completes an interrupted restore."
 
       - alert: PaxlockWriteHold
-        expr: max by (job) (paxlock_write_hold_remaining_seconds) > 0
+        expr: max by (job, namespace) (paxlock_write_hold_remaining_seconds) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -284,7 +296,7 @@ groups:
           action: "Wait. The hold lets the leases that were lost expire, and ends by itself."
 
       - alert: PaxlockUpgradeUnconfirmed
-        expr: max by (job) (paxlock_upgrade_held) == 1
+        expr: max by (job, namespace) (paxlock_upgrade_held) == 1
         for: 3d
         labels: { severity: warning }
         annotations:

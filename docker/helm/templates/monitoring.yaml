@@ -2,6 +2,7 @@
 {{- $name := include "paxlock.name" . }}
 {{- $monitoring := .Values.monitoring }}
 {{- $metadata := dict "name" $name "namespace" .Release.Namespace "labels" (merge (include "paxlock.labels" . | fromYaml) $monitoring.labels) }}
+{{- $job := printf "paxlock/%s/%s" .Release.Namespace $name }}
 {{- if $monitoring.podMonitor }}
 ---
 apiVersion: monitoring.coreos.com/v1
@@ -23,16 +24,23 @@ spec:
           secret: { name: prometheus-{{ $name }}, key: ca.pem }
       relabelings:
         # The alerts need one job for each cluster, with a name that starts with "paxlock".
-        - { action: replace, targetLabel: job, replacement: paxlock/{{ .Release.Namespace }}/{{ $name }} }
+        - { action: replace, targetLabel: job, replacement: {{ $job }} }
         # A pod's address changes at each restart.
         - { action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name] }
 {{- end }}
 {{- if $monitoring.alerts }}
+{{- $alerts := .Files.Get "files/alerts.yaml" | fromYaml }}
+{{- /* With a known job, the alert also covers pods that never ran, and ends with the release. */}}
+{{- range (first $alerts.groups).rules }}
+{{- if and $monitoring.podMonitor (eq .alert "PaxlockClusterDown") }}
+{{- $_ := set . "expr" (printf "absent(paxlock_info{job=%q,namespace=%q})" $job $.Release.Namespace) }}
+{{- end }}
+{{- end }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata: {{ toJson $metadata }}
-spec: {{- .Files.Get "files/alerts.yaml" | nindent 2 }}
+spec: {{- toYaml $alerts | nindent 2 }}
 {{- end }}
 {{- if $monitoring.dashboard }}
 ---
