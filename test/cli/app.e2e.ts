@@ -9,6 +9,7 @@ import { freePort } from "../support/ports.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { until } from "../support/until.ts";
 
 interface Scene {
   readonly agentPort: number;
@@ -89,14 +90,23 @@ suite(
 
     test("an old password is not dropped until the application uses its new URL", async () => {
       await withApplication(async ({ connect, admin }) => {
+        // An agent reports its logins once per second.
+        const untilReported = async (...indexes: readonly number[]) =>
+          until(`the agent reports the passwords ${indexes.join()}`, async () => {
+            const { stdout } = await admin("agents", "--json");
+            const used = [...stdout.matchAll(/"passwordIndex":(\d+)/g)].map(([, index]) => index);
+            return [...new Set(used)].sort().join() === indexes.join();
+          });
         const old = connect();
         await old.ping();
         assert.match((await admin("password", "shop")).stdout, "with the URL in");
         await connect().ping();
+        await untilReported(0, 1);
         const refused = await admin("password", "shop", "--drop-old");
         assert.match(refused.stderr, "1 agent would lose the login: shop on");
 
         await old.quit();
+        await untilReported(1);
         const { code, stderr } = await admin("password", "shop", "--drop-old");
         assert.equal({ code, stderr }, { code: 0, stderr: "" });
         assert.is(await connect().call("ACL", "WHOAMI"), "shop");

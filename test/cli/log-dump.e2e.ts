@@ -29,8 +29,11 @@ suite(
     test("the dump shows log indexes, ballots, times and operations, filtered by group and first index", async () => {
       await withPaxlock({ args: ["--groups", "2"] }, async (paxlock) => {
         const client = await paxlock.client();
+        // A new node checkpoints group 0 once, at some moment, so only group 1 is sure to keep its entries.
+        const [inGroup0, inGroup1] = ["{lock-0}", "{lock-2}"];
         for (let index = 0; index < 6; index += 1) {
-          await client.call("SET", `lock-${index}`, `\xff owner "${index}"`, "NX", "PX", 60_000);
+          for (const tag of [inGroup0, inGroup0, inGroup1])
+            await client.call("SET", tag + index, `\xff owner "${index}"`, "NX", "PX", 60_000);
         }
         await paxlock.kill();
 
@@ -42,7 +45,7 @@ suite(
         for (let index = 0; index < 6; index += 1) {
           assert.match(
             text,
-            `    set db 0, key "lock-${index}", value "\\xff owner \\"${index}\\"", when nx`,
+            `    set db 0, key "${inGroup1}${index}", value "\\xff owner \\"${index}\\"", when nx`,
           );
         }
         assert.match(
@@ -60,7 +63,7 @@ suite(
         );
         // The dump changed nothing: the node still has all its data.
         await paxlock.restart();
-        assert.is(await (await paxlock.client()).call("GET", "lock-5"), '\xff owner "5"');
+        assert.is(await (await paxlock.client()).call("GET", `${inGroup1}5`), '\xff owner "5"');
 
         await paxlock.stop();
         assert.match(

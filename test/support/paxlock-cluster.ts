@@ -156,8 +156,10 @@ export class PaxlockCluster {
       if (!this.#options.args?.includes("--replicas")) await this.#settleLeaders();
     }
     await this.untilWell();
-    if (!this.#options.doors?.includes("redlock")) return;
-    for (const id of ids) await this.#untilRedlockOpens(id);
+    for (const id of ids) {
+      if (this.#options.doors?.includes("redlock")) await this.#untilRedlockOpens(id);
+      if (this.#options.doors?.includes("cluster")) await this.#untilAdvertisesAll(id);
+    }
   }
 
   /** Starts an empty node that waits to be added, with the `known` nodes as its peers. */
@@ -261,6 +263,22 @@ export class PaxlockCluster {
     // The caller checks the outcome, and tries again after an error or a timeout.
     await client.call("PAXOS.HANDOVER", group, to).catch(() => null);
     client.close();
+  }
+
+  /** A node's slot table omits its peers until their first status has shown them to be ready. */
+  async #untilAdvertisesAll(id: number): Promise<void> {
+    const { tls, args } = this.#options;
+    // With placement, a node may have no slots.
+    if (args?.includes("--replicas")) return;
+    const client = await RespClient.connect({ port: this.doorPort(id, "cluster"), tls });
+    try {
+      await until(`node ${id} advertises every node`, async () => {
+        const slots = JSON.stringify(await client.call("CLUSTER", "SLOTS"));
+        return this.ids.every((each) => slots.includes(`,${this.doorPort(each, "cluster")},`));
+      });
+    } finally {
+      client.close();
+    }
   }
 
   /**
