@@ -1,36 +1,14 @@
 /**
- * Recognises scripts that renew a batch of unrelated locks, so that the router can split them by group.
+ * Divides a script that renews a batch of unrelated locks, so that the router can split it by group.
  *
  * Redisson's watchdog renews 100 locks per script, one script after another. Tying the slots of each batch would delay
  * the last batches until their locks expire, and would in time pull every slot into one group. A listed script treats
- * each lock independently, so it needs no atomicity across locks.
- *
- *     KEYS    the keys of lock 1, the keys of lock 2, …
- *     ARGV    the lease, the arguments of lock 1, the arguments of lock 2, …
- *     reply   an array with one element per lock
+ * each lock independently, so it needs no atomicity across locks. Other versions of these scripts still run correctly,
+ * after their slots have been moved into one group.
  */
 import { hashSlot } from "../base/slots/hash-slot.ts";
 import type { EvalOperation } from "../machine/operation.ts";
-
-interface Layout {
-  /** If true, each lock has a second key: the prefix of undeclared keys that the script also renews. */
-  readonly hasPrefix: boolean;
-  /** If true, a lock's first argument counts its remaining arguments. Otherwise each lock has one argument. */
-  readonly isCounted: boolean;
-}
-
-/**
- * By SHA-1. Other versions of these scripts still run correctly, after their slots have been moved
- * into one group.
- */
-const LAYOUTS: ReadonlyMap<string, Layout> = new Map([
-  // Redisson 3.44 to 4.8: RLock, and the fair, fenced and write locks.
-  ["6a3d31570dc6f4b0bd32bcdc8e75667747c6f635", { hasPrefix: false, isCounted: false }],
-  // The read lock of Redisson 3.44 to 3.52, of 4.0, and of 4.8.
-  ["1affef780a01e1406cb1968c62918f618d10d6a3", { hasPrefix: true, isCounted: false }],
-  ["d6564f42b98d6eece0e940a478ee248f80b8a90a", { hasPrefix: true, isCounted: false }],
-  ["38d2b478dfbe264ab67c221b7e4be62245f00ba0", { hasPrefix: true, isCounted: true }],
-]);
+import { listedScript } from "../machine/script/libraries/catalogue.ts";
 
 /** Appending text to a key that matches does not change its hash slot. */
 const HAS_HASH_TAG = /^[^{]*\{[^}]+\}/;
@@ -43,7 +21,7 @@ export interface BatchItem {
 
 /** Returns the locks of a batch, or null if the script is not listed or its arguments do not fit its layout. */
 export function batchItemsOf({ sha, keys, args }: EvalOperation): readonly BatchItem[] | null {
-  const layout = LAYOUTS.get(sha);
+  const layout = listedScript(sha)?.batch;
   if (layout === undefined) return null;
   const keyCount = layout.hasPrefix ? 2 : 1;
   const items: BatchItem[] = [];

@@ -9,12 +9,22 @@ import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { createLuaEngine } from "../../src/machine/script/engine.ts";
 import { normalForm } from "../../src/machine/script/normal-form.ts";
-import { recognise } from "../../src/machine/script/native-scripts.ts";
+import { recognise } from "../../src/machine/script/libraries/catalogue.ts";
 import type { ScriptEngine } from "../../src/machine/script/port.ts";
 import { HASHES } from "../../src/server/hashes.ts";
 import { suite } from "../support/suite.ts";
 import { clientScripts } from "./client-scripts.ts";
-import { luaModule, newEngine, RecordingHost, runScript, ScriptNode } from "./script-fixture.ts";
+import {
+  luaModule,
+  newEngine,
+  RecordingHost,
+  runScript,
+  ScriptNode,
+  shaOf,
+} from "./script-fixture.ts";
+
+const factsOf = (body: string) => recognise(shaOf(body), body);
+const nativeOf = (body: string) => factsOf(body).native;
 
 async function bothEngines(): Promise<[ScriptEngine, ScriptEngine]> {
   const lua = createLuaEngine(await luaModule, {
@@ -98,8 +108,26 @@ suite(
   (test) => {
     test("exactly the client scripts that are marked as native are recognised for execution without Lua", () => {
       for (const { client, body, native } of clientScripts) {
-        assert.is(recognise(body) !== null, native, client);
+        assert.is(nativeOf(body) !== null, native, client);
       }
+    });
+
+    test("the catalogue names a script's library and purpose", () => {
+      const expected = new Map([
+        ["redlock 5 acquire", ["redlock", "acquire"]],
+        ["redlock 4 release", ["redlock", "release"]],
+        ["redis-py extend", ["redis-py", "renew"]],
+        ["redis-py release", ["redis-py", "release"]],
+        ["redsync delete", ["redsync", "release"]],
+        ["Spring obtain", ["Spring Integration", "acquire"]],
+        ["the Redis documentation", [null, "release"]],
+      ]);
+      for (const [name, facts] of expected) {
+        const script = clientScripts.find(({ client }) => client === name);
+        const { library, purpose } = factsOf(script?.body ?? "");
+        assert.equal([library, purpose], facts, name);
+      }
+      assert.is(factsOf("return 1").purpose, null);
     });
 
     test("script recognition ignores white space, comments, variable names, quotes, case and brackets", () => {
@@ -134,7 +162,7 @@ suite(
     test("a script does not run natively if an alias variable is reassigned, redeclared or used as a field", () => {
       const rest = "else return 0 end";
       assert.is.not(
-        recognise(
+        nativeOf(
           `local k = KEYS[1] if redis.call('get', k) == ARGV[1] then return redis.call('del', k) ${rest}`,
         ),
         null,
@@ -146,7 +174,7 @@ suite(
         `local k = KEYS[1] .. 'x' if redis.call('get', k) == ARGV[1] then return redis.call('del', k) ${rest}`,
         "local key = KEYS[1] for i, key in ipairs(KEYS) do if redis.call('exists', key) == 1 then return 0 end end",
       ]) {
-        assert.is(recognise(body), null, body);
+        assert.is(nativeOf(body), null, body);
       }
     });
 

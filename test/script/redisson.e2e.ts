@@ -13,7 +13,7 @@ import { DENIED_IN_SCRIPT } from "../../src/commands/error-replies.ts";
 import { demandFor, EVENT_KINDS } from "../../src/machine/events.ts";
 import { createLuaEngine } from "../../src/machine/script/engine.ts";
 import type { ScriptEngine } from "../../src/machine/script/port.ts";
-import { REDISSON_SCRIPTS } from "../../src/machine/script/redisson-programs.ts";
+import { redisson } from "../../src/machine/script/libraries/redisson.ts";
 import { HASHES } from "../../src/server/hashes.ts";
 import { fakeSession } from "../commands/fakes.ts";
 import { Cluster, engine } from "../commands/tenant-fixture.ts";
@@ -58,12 +58,15 @@ async function readScripts(): Promise<string[]> {
   const texts = [...bytes.toString("latin1").matchAll(/if |local /g)].map(({ index }) =>
     bytes.toString("latin1", index, index + bytes.readUInt16BE(index - 2)),
   );
-  return [...REDISSON_SCRIPTS.keys()].map((sha) =>
-    present(
-      texts.find((text) => shaOf(text) === sha),
-      `${jar} has the script ${sha}`,
-    ),
-  );
+  const native = redisson.scripts.filter(({ hashProgram }) => hashProgram !== undefined);
+  return native
+    .flatMap(({ shas = [] }) => shas)
+    .map((sha) =>
+      present(
+        texts.find((text) => shaOf(text) === sha),
+        `${jar} has the script ${sha}`,
+      ),
+    );
 }
 
 type Line = string | readonly string[];

@@ -1,6 +1,6 @@
 /** Checks the acquire scripts that `--nx-wait` recognises against the Lua interpreter. */
 import * as assert from "uvu/assert";
-import { AcquireScripts } from "../../src/server/locks/nx-attempts.ts";
+import { attemptOfScript } from "../../src/server/locks/nx-attempts.ts";
 import { clientScripts } from "../script/client-scripts.ts";
 import { newEngine, ScriptNode, shaOf } from "../script/script-fixture.ts";
 import { suite } from "../support/suite.ts";
@@ -33,7 +33,7 @@ const STATE = `local all = {}
   return all`;
 
 function attemptOf(body: string, keys: readonly string[], args: readonly string[]) {
-  return new AcquireScripts().attemptOf({ sha: shaOf(body), keys, args }, body, 0);
+  return attemptOfScript({ sha: shaOf(body), keys, args }, body, 0);
 }
 
 suite("server/nx-attempts", (test) => {

@@ -6,8 +6,7 @@ import { SCRIPT_STEPS_MAX } from "../../src/base/limits.ts";
 import { errorReply, isError, OK } from "../../src/base/reply.ts";
 import { scriptPastBound } from "../../src/machine/error-replies.ts";
 import { LEAVE_TO_LUA, NativeCall } from "../../src/machine/script/native-programs.ts";
-import type { NativeScript } from "../../src/machine/script/native-scripts.ts";
-import { recognise } from "../../src/machine/script/native-scripts.ts";
+import { recognise } from "../../src/machine/script/libraries/catalogue.ts";
 import type {
   ScriptEngine,
   ScriptHost,
@@ -64,14 +63,6 @@ for at, key in ipairs(KEYS) do counts[at] = redis.call("incr", key) end
 return counts`;
 export const BATCH_SHA = "6a3d31570dc6f4b0bd32bcdc8e75667747c6f635";
 
-const known = new Map<string, NativeScript | null>();
-
-function native(sha: string, body: string): NativeScript | null {
-  let script = known.get(sha);
-  if (script === undefined) known.set(sha, (script = recognise(body)));
-  return script;
-}
-
 export const nativeScripts: ScriptEngine = {
   compile: (sha, body) =>
     sha === HOLD_SHA ||
@@ -79,7 +70,7 @@ export const nativeScripts: ScriptEngine = {
     sha === PUT_SHA ||
     sha === BATCH_SHA ||
     body.startsWith(CALL) ||
-    native(sha, body) !== null
+    recognise(sha, body).native !== null
       ? null
       : NO_LUA,
   run: (run, host) => {
@@ -89,7 +80,7 @@ export const nativeScripts: ScriptEngine = {
       return { kind: "done", reply: run.keys.map((key) => host.call(["incr", key])) };
     if (run.sha === HOLD_SHA) return hold(run, host);
     if (run.sha === TAKE_SHA) return take(run, host);
-    const script = native(run.sha, run.body);
+    const script = recognise(run.sha, run.body).native;
     const reply =
       script === null ? LEAVE_TO_LUA : script.program(new NativeCall(run, host, script.callLines));
     return { kind: "done", reply: reply === LEAVE_TO_LUA ? NO_LUA : reply };

@@ -1,19 +1,23 @@
 /**
- * TypeScript equivalents of well-known lock scripts.
+ * What the TypeScript equivalents of the scripts in `libraries/` have in common.
  *
  * Each program either returns exactly what the Lua script would return, or falls back to Lua before it has
  * run any command.
  */
-import { assert } from "../../base/assert.ts";
 import { EXPIRE_MS_MAX } from "../../base/limits.ts";
 import { errorReply, isError, type ErrorReply, type Reply } from "../../base/reply.ts";
-import { argumentText } from "./number-text.ts";
 import type { DirectCommands, ScriptHost, ScriptRun } from "./port.ts";
 
 /** A {@link NativeProgram} returns this to fall back to Lua. */
 export const LEAVE_TO_LUA = Symbol("leave to Lua");
 
 export type NativeProgram = (call: NativeCall) => Reply | typeof LEAVE_TO_LUA;
+
+export interface NativeScript {
+  readonly program: NativeProgram;
+  /** The source line of each command call in the script. */
+  readonly callLines: readonly number[];
+}
 
 /** A script with more keys runs in Lua, where its steps are counted. */
 export const NATIVE_KEYS_MAX = 256;
@@ -88,7 +92,7 @@ export class NativeCall {
 }
 
 /** Parses a duration in milliseconds. Returns 0 unless the text is a plain decimal number in the valid range. */
-function plainMilliseconds(text: string): number {
+export function plainMilliseconds(text: string): number {
   if (text.length > 15) return 0;
   let value = 0;
   for (let at = 0; at < text.length; at += 1) {
@@ -114,7 +118,7 @@ export interface Answers {
 /** Creates a program that runs `action` on `KEYS[1]` if its value equals `ARGV[1]`. `ARGV[2]` is the TTL, if needed. */
 export function compareAnd(action: Action, answers: Answers): NativeProgram {
   const argumentCount = action === "del" || action === "unlink" ? 1 : 2;
-  const program: NativeProgram = (call) => {
+  return (call) => {
     const { keys, args } = call;
     const [key] = keys;
     const [value, time = ""] = args;
@@ -127,8 +131,6 @@ export function compareAnd(action: Action, answers: Answers): NativeProgram {
     const reply = act(call, action, key, { value, time });
     return answers.match === null || isError(reply) ? call.pass(reply, 1) : answers.match;
   };
-  if (action === "del" && (answers.match ?? 1) === 1) unlockPrograms.add(program);
-  return program;
 }
 
 function act(
@@ -149,92 +151,4 @@ function act(
     case "set":
       return call.setFor(key, value, time);
   }
-}
-
-/** redsync's touch: extends the lease if the caller holds the lock, or acquires the lock if it is free. */
-export const touchOrSet: NativeProgram = (call) => {
-  const [key] = call.keys;
-  const [value, time] = call.args;
-  if (key === undefined || value === undefined || time === undefined) return LEAVE_TO_LUA;
-  const present = call.get(key);
-  if (isError(present)) return call.raise(present, 0);
-  if (present === value) return call.pass(call.expireAfter(key, time), 1);
-  const reply = call.call(["set", key, value, "PX", time, "NX"]);
-  if (isError(reply)) return call.raise(reply, 2);
-  return reply === null ? 0 : 1;
-};
-
-/** redis-py's extend: adds `ARGV[2]` to the remaining lease, or replaces the lease, depending on `ARGV[3]`. */
-export const addToLease: NativeProgram = (call) => {
-  const [key] = call.keys;
-  const [value, time, anew] = call.args;
-  if (key === undefined || value === undefined || time === undefined) return LEAVE_TO_LUA;
-  const added = plainMilliseconds(time);
-  if (added === 0) return LEAVE_TO_LUA;
-  const present = call.get(key);
-  if (isError(present)) return call.raise(present, 0);
-  if (present !== value) return 0;
-  const left = call.timeToLive(key);
-  if (isError(left)) return call.raise(left, 1);
-  assert(typeof left === "number", "PTTL answers a number");
-  if (left < 0) return 0;
-  const reply = call.expireAfter(key, anew === "0" ? argumentText(left + added) : time);
-  return isError(reply) ? call.raise(reply, 2) : 1;
-};
-
-/** Redlock's acquire: takes all keys if none exists. */
-export const setAllIfNone: NativeProgram = (call) => {
-  const { keys, args } = call;
-  const [value, time] = args;
-  if (value === undefined || time === undefined) return LEAVE_TO_LUA;
-  for (const key of keys) {
-    const reply = call.exists(key);
-    if (isError(reply)) return call.raise(reply, 0);
-    if (reply === 1) return 0;
-  }
-  return setAll(call, value, time);
-};
-
-/** Redlock's extend: renews the leases of all keys, provided that all have the caller's value. */
-export const setAllIfEqual: NativeProgram = (call) => {
-  const { keys, args } = call;
-  const [value, time] = args;
-  if (value === undefined || time === undefined) return LEAVE_TO_LUA;
-  for (const key of keys) {
-    const reply = call.get(key);
-    if (isError(reply)) return call.raise(reply, 0);
-    if (reply !== value) return 0;
-  }
-  return setAll(call, value, time);
-};
-
-function setAll(call: NativeCall, value: string, time: string): Reply {
-  for (const key of call.keys) {
-    const reply = call.setFor(key, value, time);
-    if (isError(reply)) return call.raise(reply, 1);
-  }
-  return call.keys.length;
-}
-
-/** Redlock's release: deletes the keys that have the caller's value, ignoring errors from DEL. */
-export const deleteAllEqual: NativeProgram = (call) => {
-  const { keys, args } = call;
-  const [value] = args;
-  if (value === undefined) return LEAVE_TO_LUA;
-  let count = 0;
-  for (const key of keys) {
-    const reply = call.get(key);
-    if (isError(reply)) return call.raise(reply, 0);
-    if (reply !== value) continue;
-    call.delete(key);
-    count += 1;
-  }
-  return count;
-};
-
-const unlockPrograms = new Set([deleteAllEqual]);
-
-/** See `ScriptEngine.isUnlock`. */
-export function isUnlockProgram(program: NativeProgram): boolean {
-  return unlockPrograms.has(program);
 }

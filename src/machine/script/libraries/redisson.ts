@@ -1,13 +1,8 @@
-/**
- * TypeScript equivalents of the lock and unlock scripts of Redisson's `RLock`.
- *
- * In Lua, these scripts count their steps. The programs count none, so they run only if the count cannot
- * affect the result (`ScriptHost.isSmallHashCall`), and need no feature level.
- */
-import { assert } from "../../base/assert.ts";
-import { isError } from "../../base/reply.ts";
-import { LEAVE_TO_LUA, type NativeProgram } from "./native-programs.ts";
-import type { NativeScript } from "./native-scripts.ts";
+/** The scripts of Redisson's locks. */
+import { assert } from "../../../base/assert.ts";
+import { isError } from "../../../base/reply.ts";
+import { LEAVE_TO_LUA, type NativeProgram } from "../native-programs.ts";
+import type { Library } from "./library.ts";
 
 /** Returns null if the owner has taken or re-entered the lock, and otherwise the remaining lease. */
 const lock: NativeProgram = (call) => {
@@ -46,8 +41,41 @@ const unlock: NativeProgram = (call) => {
   return isError(reply) ? call.raise(reply, 0) : Number(isFree);
 };
 
-/** By SHA-1. Each script is a single line, so all its commands share one line number. */
-export const REDISSON_SCRIPTS: ReadonlyMap<string, NativeScript> = new Map([
-  ["149c5a8bf18676fd99e9e6e24923bd64d9b62f94", { program: lock, callLines: [1] }],
-  ["6866459238a13a701d42f4971f12d9f3a50e2442", { program: unlock, callLines: [1] }],
-]);
+const ARGUMENTS = {
+  type: "collection",
+  owner: /'hincrby',keys\[1\],argv\[(\d)\],1\)/,
+  ttl: /'pexpire',keys\[1\],argv\[(\d)\]\)/,
+} as const;
+
+export const redisson: Library = {
+  name: "Redisson",
+  scripts: [
+    { purpose: "acquire", shas: ["149c5a8bf18676fd99e9e6e24923bd64d9b62f94"], hashProgram: lock },
+    { purpose: "release", shas: ["6866459238a13a701d42f4971f12d9f3a50e2442"], hashProgram: unlock },
+    // The watchdog of 3.44 to 4.8: RLock, and the fair, fenced and write locks.
+    {
+      purpose: "renew",
+      shas: ["6a3d31570dc6f4b0bd32bcdc8e75667747c6f635"],
+      batch: { hasPrefix: false, isCounted: false },
+    },
+    // The watchdog of the read lock: 3.44 to 3.52, and 4.0.
+    {
+      purpose: "renew",
+      shas: [
+        "1affef780a01e1406cb1968c62918f618d10d6a3",
+        "d6564f42b98d6eece0e940a478ee248f80b8a90a",
+      ],
+      batch: { hasPrefix: true, isCounted: false },
+    },
+    // The same in 4.8.
+    {
+      purpose: "renew",
+      shas: ["38d2b478dfbe264ab67c221b7e4be62245f00ba0"],
+      batch: { hasPrefix: true, isCounted: true },
+    },
+  ],
+  acquirePatterns: [
+    { ...ARGUMENTS, mode: "shared", needs: [/'mode','read'\)/] },
+    { ...ARGUMENTS, mode: "exclusive", needs: [/'hexists'/] },
+  ],
+};

@@ -1,0 +1,131 @@
+/**
+ * Recognises the scripts of lock libraries. To add a script, list it in its library's file, and put the library's own text
+ * in `test/script/client-scripts.ts`, where the tests compare a program with Lua.
+ */
+import { present } from "../../../base/assert.ts";
+import { SCRIPTS_KNOWN_MAX } from "../../../base/limits.ts";
+import type { NativeScript } from "../native-programs.ts";
+import { normalForm } from "../normal-form.ts";
+import { readShebang } from "../shebang.ts";
+import { common } from "./common.ts";
+import { goZero } from "./go-zero.ts";
+import type { Acquisition, LibraryScript, NxScript, ScriptPurpose } from "./library.ts";
+import { redisPy } from "./redis-py.ts";
+import { redisSemaphore } from "./redis-semaphore.ts";
+import { redisson } from "./redisson.ts";
+import { redlockRb } from "./redlock-rb.ts";
+import { redlock } from "./redlock.ts";
+import { redsync } from "./redsync.ts";
+import { rslock } from "./rslock.ts";
+import { spring } from "./spring.ts";
+import { symfony } from "./symfony.ts";
+
+/** Patterns are tried in this order. */
+const LIBRARIES = [
+  redisson,
+  symfony,
+  redisSemaphore,
+  redisPy,
+  redlock,
+  redlockRb,
+  redsync,
+  rslock,
+  spring,
+  goZero,
+  common,
+];
+
+/** The longest known acquire script has about 3 KB. */
+const PATTERN_BYTES_MAX = 8 * 1024;
+
+/** What the catalogue knows about a script. For an unknown script, every field but the first two is null or false. */
+export interface ScriptFacts {
+  readonly body: string;
+  readonly shebang: ReturnType<typeof readShebang>;
+  /** Also null for a script that many libraries share. */
+  readonly library: string | null;
+  readonly purpose: ScriptPurpose | null;
+  readonly native: NativeScript | null;
+  readonly isUnlock: boolean;
+  readonly hashNative: NativeScript | null;
+  readonly nx: NxScript | null;
+  readonly acquisition: Acquisition | null;
+}
+
+export interface ListedScript extends LibraryScript {
+  readonly library: string | null;
+}
+
+const LISTED = LIBRARIES.flatMap(({ name, scripts }) =>
+  scripts.map((script): ListedScript => ({ ...script, library: name })),
+);
+const BY_SHA = new Map(
+  LISTED.flatMap((script) => (script.shas ?? []).map((sha) => [sha, script] as const)),
+);
+/** Building this map takes 30 ms, so it is deferred from startup to the first script. */
+let byForm: ReadonlyMap<string, ListedScript> | undefined;
+const cache = new Map<string, ScriptFacts>();
+
+/** The result depends only on the arguments, so all nodes of a simulation can share the cache. */
+export function recognise(sha: string, body: string): ScriptFacts {
+  let facts = cache.get(sha);
+  if (facts?.body !== body) {
+    if (cache.size >= SCRIPTS_KNOWN_MAX) cache.clear();
+    cache.set(sha, (facts = examine(sha, body)));
+  }
+  return facts;
+}
+
+/** For a caller without the body. Finds only the scripts that are listed by their SHA-1. */
+export function listedScript(sha: string): ListedScript | null {
+  return BY_SHA.get(sha) ?? null;
+}
+
+function examine(sha: string, body: string): ScriptFacts {
+  byForm ??= new Map(
+    LISTED.flatMap((script) =>
+      (script.sources ?? []).map(
+        (source) =>
+          [present(normalForm(source), "a listed script has a normal form").text, script] as const,
+      ),
+    ),
+  );
+  const shebang = readShebang(body);
+  const form = "text" in shebang || shebang.noWrites ? null : normalForm(shebang.source);
+  const script = BY_SHA.get(sha) ?? byForm.get(form?.text ?? "");
+  const { program, hashProgram } = script ?? {};
+  const matched = matchAcquirePattern(body);
+  return {
+    body,
+    shebang,
+    library: (script ?? matched)?.library ?? null,
+    purpose: script?.purpose ?? (matched === null ? null : "acquire"),
+    native: program === undefined || form === null ? null : { program, callLines: form.callLines },
+    isUnlock: script?.isUnlock === true,
+    hashNative: hashProgram === undefined ? null : { program: hashProgram, callLines: [1] },
+    nx: script?.nx ?? null,
+    acquisition: matched?.acquisition ?? null,
+  };
+}
+
+function matchAcquirePattern(
+  body: string,
+): { readonly library: string | null; readonly acquisition: Acquisition } | null {
+  if (body.length > PATTERN_BYTES_MAX) return null;
+  const text = body
+    .toLowerCase()
+    .replaceAll('"', "'")
+    .replaceAll(/\s+/g, " ")
+    .replaceAll(/ ?([,=(]) ?/g, "$1");
+  for (const { name, acquirePatterns = [] } of LIBRARIES) {
+    for (const { type, mode, needs, ...patterns } of acquirePatterns) {
+      const owner = patterns.owner.exec(text)?.[1];
+      const ttl = patterns.ttl.exec(text)?.[1];
+      if (owner === undefined || ttl === undefined) continue;
+      if (!needs.every((need) => need.test(text))) continue;
+      const acquisition = { type, mode, owner: Number(owner) - 1, ttl: Number(ttl) - 1 };
+      return { library: name, acquisition };
+    }
+  }
+  return null;
+}

@@ -1,0 +1,49 @@
+/** The scripts of redis-py's `Lock`. */
+import { assert } from "../../../base/assert.ts";
+import { isError } from "../../../base/reply.ts";
+import { LEAVE_TO_LUA, plainMilliseconds, type NativeProgram } from "../native-programs.ts";
+import { argumentText } from "../number-text.ts";
+import { compareScripts, GET } from "./common.ts";
+import type { Library } from "./library.ts";
+
+/** Adds `ARGV[2]` to the remaining lease, or replaces the lease, depending on `ARGV[3]`. */
+const addToLease: NativeProgram = (call) => {
+  const [key] = call.keys;
+  const [value, time, anew] = call.args;
+  if (key === undefined || value === undefined || time === undefined) return LEAVE_TO_LUA;
+  const added = plainMilliseconds(time);
+  if (added === 0) return LEAVE_TO_LUA;
+  const present = call.get(key);
+  if (isError(present)) return call.raise(present, 0);
+  if (present !== value) return 0;
+  const left = call.timeToLive(key);
+  if (isError(left)) return call.raise(left, 1);
+  assert(typeof left === "number", "PTTL answers a number");
+  if (left < 0) return 0;
+  const reply = call.expireAfter(key, anew === "0" ? argumentText(left + added) : time);
+  return isError(reply) ? call.raise(reply, 2) : 1;
+};
+
+export const redisPy: Library = {
+  name: "redis-py",
+  scripts: [
+    ...compareScripts({ match: 1, mismatch: 0, missing: 0 }, (command) => [
+      `local v = ${GET} if not v or v ~= ARGV[1] then return 0 end ${command} return 1`,
+    ]),
+    {
+      purpose: "renew",
+      sources: [
+        `local token = ${GET}
+         if not token or token ~= ARGV[1] then return 0 end
+         local expiration = redis.call("pttl", KEYS[1])
+         if not expiration then expiration = 0 end
+         if expiration < 0 then return 0 end
+         local newttl = ARGV[2]
+         if ARGV[3] == "0" then newttl = ARGV[2] + expiration end
+         redis.call("pexpire", KEYS[1], newttl)
+         return 1`,
+      ],
+      program: addToLease,
+    },
+  ],
+};

@@ -1,0 +1,17 @@
+/** The acquire scripts of Symfony's `RedisStore`. */
+import type { Library } from "./library.ts";
+
+const ARGUMENTS = {
+  type: "collection",
+  owner: /local uniquetoken=argv\[(\d)\]/,
+  ttl: /local ttl=tonumber\(argv\[(\d)\]\)/,
+} as const;
+
+export const symfony: Library = {
+  name: "Symfony Lock",
+  scripts: [],
+  acquirePatterns: [
+    { ...ARGUMENTS, mode: "exclusive", needs: [/'zcount'/, /'__write__'/] },
+    { ...ARGUMENTS, mode: "shared", needs: [/'zadd'/, /'zrem',key,'__write__'/] },
+  ],
+};
