@@ -5,12 +5,19 @@
  * |---|---|
  * | `tls CA [CERTIFICATE]` | |
  * | `client NAME TTL-MS URL...` | |
- * | `acquire JOB CLIENT KEY[,KEY...] WAIT-MS [TERM=VALUE...]` | `JOB granted TOKEN...` and, after a loss, `JOB notified`; or `JOB failed MESSAGE` and `JOB ended ERROR` |
+ * | `acquire JOB CLIENT KEY[,KEY...] WAIT-MS [TERM=VALUE...]` | `JOB granted TOKEN...`, then `JOB revoked` after a revocation and `JOB notified` after a loss; or `JOB failed MESSAGE` and `JOB ended ERROR` |
  * | `check JOB` | `JOB checked held` or `JOB checked lost` |
+ * | `proclaim JOB DATA` | `JOB proclaimed done` or `JOB proclaimed ERROR` |
  * | `release JOB` | `JOB ended released` or `JOB ended lost` |
  * | `observe JOB CLIENT KEY` | `JOB leader CANDIDATE TOKEN DATA` or `JOB leader none`, for each change |
  * | `priorities JOB CLIENT KEY` | `JOB ended done` |
+ * | `limit JOB CLIENT KEY LIMIT` | `JOB ended done` |
+ * | `close JOB CLIENT` | `JOB ended done`, when the client's `close` has returned |
  * | `cancel JOB` | `JOB ended cancelled` |
+ *
+ * ERROR is `not-acquired`, `unavailable`, `lost`, `closed`, `deadlock` or another text. `priorities` and `limit` may
+ * also end with one. No command may block later ones. A job keeps its lock until `release`, also after `notified`, and
+ * runs in its own thread, goroutine or task.
  *
  * {@link Terms} lists the terms. A campaign's wait may be `Infinity`.
  *
@@ -26,7 +33,7 @@ const EVENT_LIMIT_MS = 30_000;
 /** A program under load prints megabytes. */
 const SHOWN_MAX = 5_000;
 
-/** Selects the kind of lock. */
+/** Selects the kind of lock and its options. */
 export interface Terms {
   readonly shared?: true;
   readonly permits?: number;
@@ -35,6 +42,11 @@ export interface Terms {
   /** Makes the request a campaign. */
   readonly candidate?: string;
   readonly data?: string;
+  /** Replaces the client's lease, in ms. */
+  readonly ttl?: number;
+  /** The maximum hold, in ms. */
+  readonly hold?: number;
+  readonly owner?: string;
   /** Makes Java take a `java.util.concurrent.locks.Lock` twice. */
   readonly reentrant?: true;
 }
@@ -44,6 +56,8 @@ export interface DriverClient {
   (keys: string | readonly string[], waitMs?: number, terms?: Terms): Job;
   observe(key: string): Job;
   enablePriorities(key: string): Job;
+  setLimit(key: string, limit: number): Job;
+  close(): Job;
 }
 
 /** Runs `body` with a driver for each named program, and prints their output if it fails. */
@@ -97,6 +111,8 @@ export class Driver {
     return Object.assign(acquire, {
       observe: (key: string) => start("observe", key),
       enablePriorities: (key: string) => start("priorities", key),
+      setLimit: (key: string, limit: number) => start("limit", key, limit),
+      close: () => start("close"),
     });
   }
 
@@ -119,7 +135,15 @@ export class Driver {
   }
 }
 
-type Event = "granted" | "notified" | "checked" | "leader" | "failed" | "ended";
+type Event =
+  | "granted"
+  | "notified"
+  | "revoked"
+  | "checked"
+  | "proclaimed"
+  | "leader"
+  | "failed"
+  | "ended";
 type Listener = (event: Event, detail: string) => void;
 
 /** One acquisition, from its request to its release, or one observer. */
@@ -166,6 +190,11 @@ export class Job {
   async check(): Promise<string> {
     this.#driver.send(`check ${this.name}`);
     return this.until("checked", this.seen("checked").length);
+  }
+
+  async proclaim(data: string): Promise<string> {
+    this.#driver.send(`proclaim ${this.name} ${data}`);
+    return this.until("proclaimed", this.seen("proclaimed").length);
   }
 
   async end(command: "release" | "cancel" = "release"): Promise<string> {
