@@ -103,7 +103,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
     code: "LIMITDIFFERS",
     meaning: "The request's limit differs from the semaphore's.",
     retry: "after-change",
-    advice: "Use the same limit in all clients, or change it with LOCK.SETOPTIONS.",
+    advice: "Use the same limit in all clients, or override theirs with LOCK.SETOPTIONS.",
   },
   {
     code: "UNBLOCKED",

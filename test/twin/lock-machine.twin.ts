@@ -711,10 +711,8 @@ export class LockMachineTwin {
     if (!isOwn && present.some((one) => (one === "permits") !== (mode === "permits"))) {
       return WRONG_TYPE;
     }
-    if (mode === "permits" && !isOwn) {
-      const known = this.#store.limitOf(db, name);
-      if (known !== 0 && known !== limit) return { kind: "refusal", code: "LIMITDIFFERS" };
-    }
+    const limitRefusal = isOwn ? null : this.#limitRefusal(operation, name);
+    if (limitRefusal !== null) return limitRefusal;
     if (key !== undefined && own !== undefined) {
       const refusal = this.#refusalOf(operation, name, false);
       if (refusal !== null) return refusal;
@@ -770,6 +768,15 @@ export class LockMachineTwin {
     return { kind: "ticket", waiter };
   }
 
+  /** A limit from LOCK.SETOPTIONS replaces the request's. Otherwise the limits must agree. */
+  #limitRefusal({ db, mode, permits, limit }: Acquisition, name: string): Expected | null {
+    const known = this.#store.limitOf(db, name);
+    if (mode !== "permits" || known === 0) return null;
+    if (this.#level >= FEATURES.limitOverride && this.#store.lockOf(db, name)?.limitOption)
+      return permits > known ? REFUSED : null;
+    return known === limit ? null : { kind: "refusal", code: "LIMITDIFFERS" };
+  }
+
   #acquireAll(operation: Of<"lock-acquire-all">): Expected {
     if (isNxRequest(operation)) return this.#poll(operation, operation.keys, true);
     const { db, keys, mode, ttlMs, bind, owner, provisional, permits, limit } = operation;
@@ -791,11 +798,7 @@ export class LockMachineTwin {
       if (this.#isTooLong(operation, name)) return OVER_MAX_TTL;
       const present = this.#modes(db, name);
       if (present.some((one) => (one === "permits") !== (mode === "permits"))) return WRONG_TYPE;
-      if (mode === "permits") {
-        const known = this.#store.limitOf(db, name);
-        if (known !== 0 && known !== limit) return { kind: "refusal", code: "LIMITDIFFERS" };
-      }
-      const refusal = this.#refusalOf(operation, name, true);
+      const refusal = this.#limitRefusal(operation, name) ?? this.#refusalOf(operation, name, true);
       if (refusal !== null) return refusal;
     }
     if (held.length === keys.length) {

@@ -197,7 +197,28 @@ suite("machine/locks/told", (test) => {
 
     assert.equal(rig.acquire("k", "a", permits(2, 5)), ["1", 1_000, 1]);
     assert.equal(rig.acquire("l", "a", { ttlMs: 1_000 }), ["2", 1_000, 1]);
-    assert.match(textOf(rig.acquire("k", "b", permits(1, 5))), "LIMITDIFFERS ");
+    assert.match(textOf(rig.acquire("k", "b", permits(4, 5))), "ERR more permits");
+  });
+
+  test("LIMIT overrides the limits of old and new clients until it is removed [L6]", () => {
+    const rig = new LockRig();
+    rig.acquire("k", "old-1", permits(1, 2));
+    assert.match(textOf(rig.acquire("k", "new-1", permits(1, 4))), "LIMITDIFFERS ");
+
+    rig.apply(withOptions("k", { limit: 3 }));
+    assert.equal(rig.acquire("k", "new-1", permits(1, 4)), ["2", 1_000, 1]);
+    assert.equal(rig.acquire("k", "old-2", permits(1, 2)), ["3", 1_000, 1]);
+    assert.is(rig.acquire("k", "new-2", permits(1, 4)), null);
+
+    rig.apply(withOptions("k", { limit: 0 }));
+    assert.match(textOf(rig.acquire("k", "old-3", permits(1, 2))), "LIMITDIFFERS ");
+    assert.is(rig.acquire("k", "new-2", permits(1, 3)), null);
+  });
+
+  test("below feature level 18, a request must name the LIMIT", () => {
+    const rig = new LockRig({ level: 17 });
+    rig.apply(withOptions("k", { limit: 3 }));
+    assert.match(textOf(rig.acquire("k", "a", permits(1, 2))), "LIMITDIFFERS ");
   });
 
   test("a waiter gets an error if LIMIT drops below the permits that it requested [L6]", () => {
