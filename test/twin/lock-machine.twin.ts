@@ -57,7 +57,6 @@ export class LockMachineTwin {
   readonly #strings = new LockStringsTwin(this.#store);
   readonly #numbered = new NumberedTwin(this.#store);
   readonly #places = new PlacesTwin(this.#store);
-  #level = 0;
   /** True inside a script, where requests cannot wait. */
   #scripted = false;
   #appliedMs = 0;
@@ -102,7 +101,7 @@ export class LockMachineTwin {
     wallMs,
     level = FEATURE_LEVEL,
   }: Pick<Entry, "nowMs" | "wallMs"> & { readonly level?: number }): void {
-    this.#level = Math.max(this.#level, level);
+    this.#store.level = Math.max(this.#store.level, level);
     this.#appliedMs = nowMs;
     this.#store.nowMs = nowMs;
     this.#store.wallMs = wallMs;
@@ -579,7 +578,7 @@ export class LockMachineTwin {
   #cancel(waiter: TwinWaiter): void {
     const isBlocked = !waiter.async && !isNxRequest(waiter.claim);
     const isEarly = waiter.poller === undefined && this.#store.nowMs <= waiter.deadlineMs;
-    const hasError = isBlocked && isEarly && this.#level >= FEATURES.cancelledWaits;
+    const hasError = isBlocked && isEarly && this.#store.level >= FEATURES.cancelledWaits;
     this.#dismiss(waiter, hasError ? { kind: "refusal", code: "TRYAGAIN" } : null, "cancelled");
   }
 
@@ -772,7 +771,7 @@ export class LockMachineTwin {
   #limitRefusal({ db, mode, permits, limit }: Acquisition, name: string): Expected | null {
     const known = this.#store.limitOf(db, name);
     if (mode !== "permits" || known === 0) return null;
-    if (this.#level >= FEATURES.limitOverride && this.#store.lockOf(db, name)?.limitOption)
+    if (this.#store.level >= FEATURES.limitOverride && this.#store.lockOf(db, name)?.limitOption)
       return permits > known ? REFUSED : null;
     return known === limit ? null : { kind: "refusal", code: "LIMITDIFFERS" };
   }

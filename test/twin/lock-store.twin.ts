@@ -42,6 +42,7 @@ export class LockStoreTwin {
     acquisitions: [],
     look: 0,
   };
+  level = 0;
   nowMs = 0;
   wallMs = 0;
   readonly outcomes: TwinOutcome[] = [];

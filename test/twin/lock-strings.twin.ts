@@ -1,4 +1,5 @@
 /** String commands for the lock machine's reference model. A string is a lock whose owner is the value. */
+import { FEATURES } from "../../src/machine/feature-level.ts";
 import { OK, status } from "../../src/base/reply.ts";
 import type { LockOperation } from "../../src/machine/locks/lock-operation.ts";
 import type { Operation } from "../../src/machine/operation.ts";
@@ -178,11 +179,19 @@ export class LockStringsTwin {
     if (holds) {
       const deadline = this.#deadline(operation, this.#presentDeadline(db, key));
       if (deadline === "past") this.#store.remove(db, key);
-      else this.#store.write(db, key, value, deadline);
+      else this.#store.write(db, key, value, deadline, this.#isSwap(operation) && "released");
     }
     if (answer === "old") return old;
     if (answer === "integer") return holds ? 1 : 0;
     return holds ? OK : null;
+  }
+
+  /** A compare-and-set releases a lock that a Redis command has taken. */
+  #isSwap({ db, key, value, when, compare }: Of<"set">): boolean {
+    if (when !== "ifeq" || value === compare || this.#store.level < FEATURES.swapReleases)
+      return false;
+    const [holder] = this.#store.find(db, key)?.holders ?? [];
+    return holder?.session === "" && holder.owner === compare;
   }
 
   #multiSet({ db, keys, values, onlyIfNone }: Of<"mset">, scripted: boolean): Expected {
