@@ -278,6 +278,9 @@ suite("commands/tenant", (test) => {
     const info = cluster.text("INFO", session);
     assert.match(info, "redis_version");
     assert.not.match(info, "Paxlock");
+    for (const field of ["maxmemory_policy:noeviction", "loading:0", "evicted_keys:0"])
+      assert.match(info, field);
+    assert.not.match(info, /used_memory_rss|total_commands_processed|connected_clients/);
   });
 
   test("nobody logs in as a user of a tenant at a Redlock port", () => {

@@ -42,10 +42,31 @@ const SECTIONS: readonly Section[] = [
   { title: "History", fields: historyFields },
 ];
 
-/** The sections that a tenant's users see: those that client libraries need, and the tenant's own keyspace. */
-const TENANT_SECTIONS = SECTIONS.filter(({ title }) =>
-  ["Server", "Replication", "Cluster", "Keyspace"].includes(title),
-);
+/** Libraries check these constants at start-up. */
+const NO_EVICTION: Field = ["maxmemory_policy", "noeviction"];
+const NONE_EVICTED: Field = ["evicted_keys", 0];
+const LOADED: readonly Field[] = [
+  ["loading", 0],
+  ["async_loading", 0],
+  // Every write is on disk before it is acknowledged.
+  ["aof_enabled", 1],
+];
+
+/** What a tenant's users see of each section. It reveals nothing about other tenants. */
+const TENANT_FIELDS: Readonly<Record<string, Section["fields"] | "all">> = {
+  Server: "all",
+  Memory: (server, { db }) => [...usedMemory(server.tenants.usage(db).bytes), NO_EVICTION],
+  Persistence: () => LOADED,
+  Stats: () => [NONE_EVICTED],
+  Replication: "all",
+  Cluster: "all",
+  Keyspace: "all",
+};
+
+const TENANT_SECTIONS = SECTIONS.flatMap(({ title, fields }): Section[] => {
+  const own = TENANT_FIELDS[title];
+  return own === undefined ? [] : [{ title, fields: own === "all" ? fields : own }];
+});
 
 /** A Sentinel port that needs no login shows only what HELLO shows. */
 const ANONYMOUS_SECTIONS: readonly Section[] = [
@@ -133,8 +154,7 @@ function clientFields(server: ServerPort): readonly Field[] {
 function memoryFields(server: ServerPort): readonly Field[] {
   const { resident, heap, peak, state, stateMax } = server.memory();
   return [
-    ["used_memory", state],
-    ["used_memory_human", human(state)],
+    ...usedMemory(state),
     ["used_memory_heap", heap],
     ["used_memory_rss", resident],
     ["used_memory_rss_human", human(resident)],
@@ -143,18 +163,22 @@ function memoryFields(server: ServerPort): readonly Field[] {
     ["number_of_cached_scripts", server.statistics().scriptsCached],
     ["maxmemory", stateMax],
     ["maxmemory_human", human(stateMax)],
-    ["maxmemory_policy", "noeviction"],
+    NO_EVICTION,
     ["mem_fragmentation_ratio", (resident / Math.max(heap, 1)).toFixed(2)],
   ];
 }
 
-/** Reports `aof_enabled`, because every write is on disk before it is acknowledged. */
+function usedMemory(bytes: number): readonly Field[] {
+  return [
+    ["used_memory", bytes],
+    ["used_memory_human", human(bytes)],
+  ];
+}
+
 function persistenceFields(server: ServerPort): readonly Field[] {
   return [
-    ["loading", 0],
-    ["async_loading", 0],
+    ...LOADED,
     ["rdb_last_save_time", server.lastCheckpointSeconds()],
-    ["aof_enabled", 1],
     ["aof_last_write_status", server.statistics().diskWorks ? "ok" : "err"],
     ["paxlock_last_backup_time", server.lastBackupSeconds()],
   ];
@@ -171,7 +195,7 @@ function statisticsFields(server: ServerPort): readonly Field[] {
     ["rejected_connections", statistics.connectionsRejected],
     ["resumed_agent_clients", statistics.streamsResumed],
     ["expired_keys", statistics.expiredKeys],
-    ["evicted_keys", 0],
+    NONE_EVICTED,
     ["keyspace_hits", statistics.keyspaceHits],
     ["keyspace_misses", statistics.keyspaceMisses],
     ["pubsub_channels", server.pubsub.channelCount()],
