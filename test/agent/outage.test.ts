@@ -17,6 +17,16 @@ function started() {
   return { cluster, agent, client, setLeaderless };
 }
 
+/** The nodes have lost the client's second request. */
+function withUnansweredWrite() {
+  const world = started();
+  for (const node of world.cluster.nodes) node.isDeaf = true;
+  world.client.send("b");
+  world.cluster.pass(10);
+  for (const node of world.cluster.nodes) node.isDeaf = false;
+  return world;
+}
+
 suite("agent: outage", (test) => {
   test("a request waits for the cluster and then closes its connection, and an idle one stays open", () => {
     const { cluster, agent, client, setLeaderless } = started();
@@ -39,11 +49,7 @@ suite("agent: outage", (test) => {
   });
 
   test("a write that may have run gets a node's reply before its connection closes, without the later input", () => {
-    const { cluster, agent, client, setLeaderless } = started();
-    for (const node of cluster.nodes) node.isDeaf = true;
-    client.send("b");
-    cluster.pass(10);
-    for (const node of cluster.nodes) node.isDeaf = false;
+    const { cluster, agent, client, setLeaderless } = withUnansweredWrite();
     setLeaderless(true);
     client.send("c");
     cluster.pass(AGENT_OUTAGE_MS + 600);
@@ -89,18 +95,61 @@ suite("agent: outage", (test) => {
     assert.equal([client.received, agent.core.isInOutage], ["ab", false]);
   });
 
+  for (const faultMs of [2_000, 6_000, 9_800]) {
+    test(`a link fault after ${faultMs} ms restarts neither a request's wait nor its timeout`, () => {
+      const { cluster, agent, client, setLeaderless } = withUnansweredWrite();
+      setLeaderless(true);
+      const unsent = agent.connect("c");
+      cluster.pass(faultMs);
+      for (const node of cluster.nodes) node.kill();
+      for (const node of cluster.nodes) node.isUp = true;
+      cluster.pass(400);
+      setLeaderless(true);
+      cluster.pass(AGENT_OUTAGE_MS - faultMs);
+
+      assert.equal([client.received, client.isClosed, unsent.isClosed], ["ab", true, true]);
+      const waits = cluster.nodes.flatMap(({ opened }) => opened.map(({ history }) => history));
+      assert.ok(waits.some(({ waitedMs }) => waitedMs >= AGENT_OUTAGE_MS));
+    });
+
+    test(`the loss of the last node after ${faultMs} ms delays a request's end by at most a second`, () => {
+      const { cluster, agent, client, setLeaderless } = withUnansweredWrite();
+      setLeaderless(true);
+      cluster.pass(faultMs);
+      for (const node of cluster.nodes) node.kill();
+      cluster.pass(AGENT_OUTAGE_MS + 1_000 - faultMs);
+      assert.ok(client.isClosed);
+
+      cluster.pass(AGENT_PATIENCE_MS);
+      assert.not(agent.core.isInOutage);
+    });
+  }
+
+  test("a late report of the outage does not extend the wait of a write", () => {
+    const { cluster, client, setLeaderless } = withUnansweredWrite();
+    for (const node of cluster.nodes) node.freeze(4_000);
+    cluster.pass(3_990);
+    for (const node of cluster.nodes) node.kill();
+    for (const node of cluster.nodes) node.isUp = true;
+    setLeaderless(true);
+    cluster.pass(500);
+    setLeaderless(true);
+    cluster.pass(8_200);
+    assert.is(client.received, "a");
+
+    cluster.pass(600);
+    assert.equal([client.received, client.isClosed], ["ab", true]);
+  });
+
   test("a write that may have run outlasts a restart of the last node", () => {
-    const { cluster, agent, client, setLeaderless } = started();
-    for (const node of cluster.nodes) node.isDeaf = true;
-    client.send("b");
-    cluster.pass(10);
+    const { cluster, client, setLeaderless } = withUnansweredWrite();
     setLeaderless(true);
     cluster.pass(AGENT_PATIENCE_MS + 1_000);
     for (const node of cluster.nodes) node.kill();
     cluster.pass(1_000);
-    assert.equal([client.isClosed, agent.core.isInOutage], [false, false]);
+    assert.not(client.isClosed);
 
-    for (const node of cluster.nodes) [node.isUp, node.isDeaf] = [true, false];
+    for (const node of cluster.nodes) node.isUp = true;
     setLeaderless(false);
     cluster.pass(1_000);
     assert.equal([client.received, client.isClosed], ["ab", false]);
