@@ -377,9 +377,9 @@ suite("router/lock-waits", (test) => {
     }
   });
 
-  test("an immediate grant on a frozen node reports the remaining lease, or UNKNOWN if it has ended", () => {
+  test("an immediate grant on a frozen node reports the remaining lease, or TRYAGAIN if it has ended", () => {
     for (const [ttlMs, expected] of [
-      [2_000, /^UNKNOWN$/],
+      [2_000, /^TRYAGAIN$/],
       [60_000, /^\d+$/],
     ] as const) {
       for (let ms = 0; ms < 5; ms += 1) {
@@ -400,6 +400,47 @@ suite("router/lock-waits", (test) => {
         assert.ok(leader.isUp);
       }
     }
+  });
+
+  test("a lease that ends before its slow reply gives TRYAGAIN, or nil after the wait, and leaves nothing", () => {
+    for (const [waitMs, expected] of [
+      [60_000, "TRYAGAIN"],
+      [100, "nil"],
+    ] as const) {
+      for (const role of [0, 1] as const) {
+        const world = ClusterWorld.ready({ groups: 1 });
+        const client = new LockClient(byRole(world, 0)[role]);
+        for (const { disk } of world.nodes) disk.ms = 400;
+        const terms = { ttlMs: 50, waitMs };
+        const answers = [
+          client.ask(acquire("0k", "waiter", terms)),
+          client.ask(acquire("0l", "waiter", { ...terms, mode: "shared" })),
+          client.askAll(acquireAll(["0m", "0n"], "waiter", terms)),
+        ];
+
+        for (const answer of answers) assert.is(told(world, answer), expected);
+        atRest(world);
+        for (const key of ["0k", "0l", "0m", "0n"]) assert.is(holderOf(world, key), "");
+      }
+    }
+  });
+
+  test("a late grant that has entered an earlier hold is not reported as having had no effect", () => {
+    const world = ClusterWorld.ready({ groups: 1 });
+    const [leader, , frozen] = byRole(world, 0);
+    const first = new LockClient(leader);
+    const terms = { ttlMs: 1_000, reentrant: true };
+    world.answered(first.ask(acquire("0k", "holder", terms)));
+    const answer = new LockClient(frozen).ask(acquire("0k", "holder", terms));
+    world.pass(2);
+    frozen.freeze();
+    world.pass(100);
+    world.answered(first.ask(acquire("0k", "holder", { reentrant: true })));
+    world.pass(1_500);
+    frozen.thaw();
+
+    assert.is(told(world, answer), "UNKNOWN");
+    assert.is(holderOf(world, "0k"), "holder");
   });
 
   test("a slow leader subtracts its delay from the reported lease", () => {
