@@ -1,12 +1,11 @@
 /** The manual's tables of Paxlock alone. */
 import { deployedCostTable } from "../cost/deployed-results.ts";
 import { followersTable } from "../followers/table.ts";
-import { trafficTable } from "../traffic/tables.ts";
 import type { FigureRow, LoadRow } from "../report.ts";
 import { growthTable } from "../scale/growth-results.ts";
 import { peakTable } from "../peak/results.ts";
 import { scaleTable } from "../scale/scale.ts";
-import { honestInManual, isolationInManual, tenantsInManual } from "../tenants/table.ts";
+import { isolationInManual } from "../tenants/table.ts";
 import type { Report } from "../results.ts";
 import { pivot, rounded, type Table, type Tables } from "./table.ts";
 
@@ -38,11 +37,7 @@ export const CAPACITY: Tables<Report> = {
   "deployed-cost": ({ deployedCost }) => deployedCostTable(deployedCost ?? []),
   "follower-reads": ({ followerReads }) => followersTable(followerReads ?? []),
   "follower-writes": ({ followerWrites }) => followersTable(followerWrites ?? []),
-  "idle-traffic": ({ traffic }) => trafficTable(traffic ?? [], "idle"),
-  "pair-traffic": ({ traffic }) => trafficTable(traffic ?? [], "pairs"),
   pauses: ({ agent }) => listed(agent, /^longest pause/),
-  agent: ({ agent }) => listed(agent, /^(?!.*additional|idle agents|longest pause)/),
-  fleet: ({ agent }) => listed(agent, /^idle agents/),
   memory: ({ memory }) => listed(memory, /empty node|each held lock|first reply/),
   growth: ({ peers }) => ({
     head: ["change", "CPU time per pair"],
@@ -54,9 +49,7 @@ export const CAPACITY: Tables<Report> = {
   placement: ({ scale }) => scaleTable(scale ?? []),
   "six-nodes": ({ growth }) => growthTable(growth?.phases ?? []),
   peak: ({ peak }) => peakTable(peak ?? []),
-  tenants: ({ tenants }) => tenantsInManual(tenants ?? []),
   isolation: ({ tenants }) => isolationInManual(tenants ?? []),
-  honest: ({ honest }) => honestInManual(honest ?? []),
   moves: ({ moves }) => pivot("load", byCase(moves, /failed requests|^p99.9 |^time/)),
   backup: ({ backup }) =>
     listed(backup, /^backup|added|longest wait during|failed requests|^restore/),

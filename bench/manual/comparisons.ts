@@ -4,7 +4,7 @@ import { REDIS_PART } from "../peers/parts.ts";
 import type { PeerRow, Workload } from "../peers/results.ts";
 import { thousands } from "../report.ts";
 import type { Report } from "../results.ts";
-import { pivot, rounded, withP99, type Table, type Tables } from "./table.ts";
+import { pivot, withP99, type Table, type Tables } from "./table.ts";
 
 type Row = DeploymentsReport["rows"][number];
 
@@ -108,15 +108,6 @@ export const COMPARISONS: Tables<Report> = {
         thousands(row.pairsPerSecond.median),
       ]),
     ),
-  connections: (report) => ({
-    head: ["system", "pairs/s", "p50, ms", "p99, ms", "memory, MB"],
-    rows: peerRows(report, "held").map((row) => [
-      row.title,
-      ...[row.pairsPerSecond, row.p50Ms, row.p99Ms, row.serverMegabytes].map(({ median }) =>
-        rounded(median),
-      ),
-    ]),
-  }),
   failover: ({ peers }) => ({
     caption:
       "Cells show the median (worst) of the trials, and then the failed requests of all trials.",

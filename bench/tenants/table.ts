@@ -53,31 +53,21 @@ function combine({ workload, groups, hasRate, rounds }: TenantRow): {
   };
 }
 
-export function honestInManual(rows: readonly HonestRow[]): Table {
-  return {
-    head: ["application", "throughput relative to no limits", "errors", "lost locks"],
-    rows: rows.map(({ application, limited, unlimited }) => [
+export function honestTable(rows: readonly HonestRow[], isJudged: boolean): string {
+  const lines = rows.map(({ application, limited, unlimited }) => {
+    const isReached =
+      limited.errors + limited.lostLocks === 0 &&
+      limited.completed >= THROUGHPUT_MIN * unlimited.completed;
+    return [
       application,
       (limited.completed / unlimited.completed).toFixed(2),
       String(limited.errors),
       String(limited.lostLocks),
-    ]),
-  };
-}
-
-export function honestTable(rows: readonly HonestRow[], isJudged: boolean): string {
-  const { head, rows: cells } = honestInManual(rows);
-  const lines = rows.map(({ limited, unlimited }, index) => {
-    const isReached =
-      limited.errors + limited.lostLocks === 0 &&
-      limited.completed >= THROUGHPUT_MIN * unlimited.completed;
-    return [...(cells[index] ?? []), isJudged ? (isReached ? "reached" : "missed") : ""];
+      isJudged ? (isReached ? "reached" : "missed") : "",
+    ];
   });
+  const head = ["application", "throughput relative to no limits", "errors", "lost locks"];
   return table([...head, "targets"], lines);
-}
-
-export function tenantsInManual(rows: readonly TenantRow[]): Table {
-  return { head: HEAD, rows: rows.map((row) => combine(row).cells) };
 }
 
 /** Summarises all workloads for users. */

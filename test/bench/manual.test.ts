@@ -6,7 +6,7 @@ import type { Report } from "../../bench/results.ts";
 import { summarize } from "../../bench/statistics.ts";
 import { suite } from "../support/suite.ts";
 
-const PAGE = ["memory", "tenants", "isolation"]
+const PAGE = ["memory", "isolation"]
   .map((name) => `<!-- bench: ${name} -->\n<!-- /bench -->\n`)
   .join("Text.\n");
 
@@ -101,10 +101,6 @@ suite("bench/manual", (test) => {
     assert.match(
       filled(),
       "| 120 MB |\n\n`npm run bench -- memory`, Paxlock 0.9.0 (commit 0123abcd) on Node.js 20.1.0, 2026-01-02",
-    );
-    assert.match(
-      filled(),
-      "| scans, 8 groups | none | 7 | 20 ms/s | 4 ms | 2.0 times | 90 ms | 3 | 0 | 0 |",
     );
     assert.match(filled(), "| has no `RATE` | 4; 9 ms | 40; 90 ms | 3 | 0 | 0 |");
   });
