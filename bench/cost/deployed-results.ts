@@ -1,4 +1,4 @@
-/** The results of the `deployed` part of the cost benchmark. */
+/** The results of the `deployed` and `held` parts of the cost benchmark. */
 import type { Sample } from "../deployments/load.ts";
 import type { Table } from "../manual/table.ts";
 import { thousands } from "../report.ts";
@@ -17,9 +17,14 @@ export interface DeployedCost {
   readonly ratio: Summary | null;
 }
 
+export type CostSample = Pick<
+  Sample,
+  "completed" | "seconds" | `${"server" | "leader" | "agent"}CpuSeconds`
+>;
+
 export function summarizeCosts(
   cases: readonly (Pick<DeployedCost, "name" | "reference"> & {
-    readonly samples: readonly Sample[];
+    readonly samples: readonly CostSample[];
   })[],
 ): DeployedCost[] {
   const costs: DeployedCost[] = [];
@@ -43,14 +48,16 @@ export function summarizeCosts(
 
 export function deployedCostTable(costs: readonly DeployedCost[]): Table {
   return {
+    caption:
+      "The ratio divides the CPU time of all nodes by that of the other case, and shows the median (range) of the rounds.",
     head: [
       "case",
       "pairs/s",
       "agents, µs",
       "leader, µs",
       "all nodes, µs",
-      "nodes' ratio",
-      "baseline row",
+      "compared with",
+      "ratio",
     ],
     rows: costs.map(
       ({ name, pairsPerSecond, agentMicros, leaderMicros, nodeMicros, ratio, reference }) => [
@@ -58,8 +65,8 @@ export function deployedCostTable(costs: readonly DeployedCost[]): Table {
         ...[pairsPerSecond, agentMicros, leaderMicros, nodeMicros].map(({ median }) =>
           median === 0 ? "" : thousands(median),
         ),
+        costs[reference ?? -1]?.name ?? "",
         ratio ? `${ratio.median.toFixed(2)} (${ratio.min.toFixed(2)}–${ratio.max.toFixed(2)})` : "",
-        reference === null ? "" : `${reference + 1}`,
       ],
     ),
   };

@@ -114,7 +114,7 @@ suite("bench/deployments", (test) => {
     ]);
     assert.is(
       deployedCostTable(costs).rows[2]?.join(" "),
-      "third 2,000 125 250 500 2.00 (1.00–2.00) 1",
+      "third 2,000 125 250 500 first 2.00 (1.00–2.00)",
     );
   });
 
