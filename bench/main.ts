@@ -19,6 +19,7 @@ import { measuredCommit } from "./commit.ts";
 import { costTable, measureCost } from "./cost/cost.ts";
 import { deployedCostTable } from "./cost/deployed-results.ts";
 import { measureDeployedCost } from "./cost/deployed.ts";
+import { measureHeldCost } from "./cost/held.ts";
 import { COST_PARTS } from "./cost/parts.ts";
 import { measureDeployments } from "./deployments/deployments.ts";
 import { deploymentsText } from "./deployments/results.ts";
@@ -121,6 +122,7 @@ async function run(options: BenchOptions): Promise<void> {
     memory: null,
     cost: null,
     deployedCost: null,
+    heldCost: null,
     agent: null,
     moves: null,
     backup: null,
@@ -181,6 +183,10 @@ async function runSection(
           "CPU time per pair of the generated deployment",
           deployedCostTable(report.deployedCost),
         );
+      }
+      if (costParts.includes("held")) {
+        report.heldCost = await measureHeldCost({ ...options, directory, progress });
+        show("CPU time per pair with held locks", deployedCostTable(report.heldCost));
       }
       break;
     }

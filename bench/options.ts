@@ -83,7 +83,8 @@ export const USAGE = `npm run bench -- [redis|memory|micro|cost|agent|moves|back
   micro          parts alone: bench/micro/*.ts
   cost [commit]  function calls, allocations, system calls and CPU time per lock/unlock pair,
                  compared with a commit (default: the last release), and the CPU time of the
-                 generated deployment; about 10 minutes, and needs Go, Java and Maven
+                 generated deployment, also with held locks; about 14 minutes, and needs Go,
+                 Java and Maven
   agent          the pauses and costs of paxlock agent; about 6 minutes
   moves          what 2,000 workers notice while half of all hash slots move, and back
   backup         backup and restore of a million locks, and the latency that a backup adds

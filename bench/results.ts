@@ -33,6 +33,7 @@ export interface Report {
   memory: readonly FigureRow[] | null;
   cost: readonly CostRow[] | null;
   deployedCost: readonly DeployedCost[] | null;
+  heldCost: readonly DeployedCost[] | null;
   agent: readonly LoadRow[] | null;
   moves: readonly LoadRow[] | null;
   backup: readonly LoadRow[] | null;

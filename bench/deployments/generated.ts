@@ -24,15 +24,20 @@ const urlOf = ({ host, clientPort }: Member): string => `rediss://${host}:${clie
 /**
  * Agents on separate hosts choose their nodes. On one host, all nodes are equally near, and a free choice would forward
  * a different share of the requests in each run. Each agent is therefore pinned to one node, unless `alwaysChoose` is set.
+ * `root` selects the build of another commit.
  */
-export function generatedDeployment({ alwaysChoose = false } = {}): Servers {
+export function generatedDeployment({
+  alwaysChoose = false,
+  root,
+}: { readonly alwaysChoose?: boolean; readonly root?: URL } = {}): Servers {
+  const paxlock = (args: readonly string[], cwd?: string) => paxlockCommand(args, {}, cwd, root);
   const listeners = new Map<Member, string[]>();
   return {
     preferredLeader: 1,
     async prepare(all, directory) {
       // `init` needs three different hosts. The options of `command` replace the addresses that it writes.
       const hosts = all.map(({ host, id }) => (host === LOOPBACK ? `127.0.0.${id}` : host));
-      await outputOf(paxlockCommand(["init", ...hosts, "--extra-hosts", LOOPBACK], {}, directory));
+      await outputOf(paxlock(["init", ...hosts, "--extra-hosts", LOOPBACK], directory));
       for (const member of all) {
         const options: string[] = [];
         for (const name of IDLE_LISTENERS) options.push(name, `${await freePort()}`);
@@ -40,7 +45,7 @@ export function generatedDeployment({ alwaysChoose = false } = {}): Servers {
       }
     },
     command: (member, all) =>
-      paxlockCommand([
+      paxlock([
         ...["serve", "--config", fileOf(member, `node-${member.id}`, "node.conf")],
         ...["--dir", member.directory, "--bootstrap", "yes"],
         ...["--bind", [...new Set([LOOPBACK, member.host])].join(), "--announce-host", member.host],
@@ -51,7 +56,7 @@ export function generatedDeployment({ alwaysChoose = false } = {}): Servers {
     state: (member) => paxlockState(member, callAsAdmin),
     async admitClients(all, directory, onHostOf) {
       const admin = ["--config", "admin/paxlock.conf", "--address", all.map(urlOf).join()];
-      const create = paxlockCommand(["app", "create", "shop", ...admin], {}, directory);
+      const create = paxlock(["app", "create", "shop", ...admin], directory);
       await outputOf(onHostOf(present(all[0], "there is a member"), create));
       const agents: AgentProcess[] = [];
       for (const member of all) {
@@ -67,7 +72,11 @@ export function generatedDeployment({ alwaysChoose = false } = {}): Servers {
         // The benchmark's clients have no login, so the agent logs in for them, as a sidecar does.
         const login = ["--user", "shop", "--requirepass-file", join(dirname(file), "password")];
         const args = ["--config", file, ...login];
-        const options = { nodes: (chooses ? all : [member]).map(urlOf), args };
+        const options = {
+          nodes: (chooses ? all : [member]).map(urlOf),
+          args,
+          ...(root && { root }),
+        };
         agents.push(
           new AgentProcess(options, await freePort(), (launch) => onHostOf(member, launch)),
         );

@@ -17,7 +17,7 @@ const KEY = "<key>";
 type Command = readonly string[];
 
 /** The load generator replaces `<key>`, `<thread>` and `<request>` in each pair. */
-interface Recording {
+export interface Recording {
   readonly setup: readonly Command[];
   readonly acquire: Command;
   readonly release: readonly Command[];

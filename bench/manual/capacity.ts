@@ -35,6 +35,7 @@ function byCase(rows: readonly Row[] | null, names: RegExp): [string, string, st
 
 export const CAPACITY: Tables<Report> = {
   "deployed-cost": ({ deployedCost }) => deployedCostTable(deployedCost ?? []),
+  "held-cost": ({ heldCost }) => deployedCostTable(heldCost ?? []),
   "follower-reads": ({ followerReads }) => followersTable(followerReads ?? []),
   "follower-writes": ({ followerWrites }) => followersTable(followerWrites ?? []),
   pauses: ({ agent }) => listed(agent, /^longest pause/),

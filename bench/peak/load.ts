@@ -1,7 +1,8 @@
 /** Thousands of connections that acquire locks, hold them for a fixed time, and go on after errors. */
 import { connect, type Socket } from "node:net";
+import { present } from "../../src/base/assert.ts";
 import { until } from "../../test/support/until.ts";
-import { LOCKS, type LockName } from "./locks.ts";
+import { LOCKS, type Lock, type LockName } from "./locks.ts";
 
 /** Counts as the reply to each request that a closed connection leaves unanswered. */
 const CLOSED = "-closed";
@@ -64,7 +65,8 @@ class Connection {
 
 interface Hold {
   readonly connection: Connection;
-  readonly release: string;
+  readonly lock: Lock;
+  readonly key: string;
   readonly untilMs: number;
 }
 
@@ -102,6 +104,17 @@ export class PeakLoad {
     for (const connection of this.#connections) this.#refill(connection);
   }
 
+  /** Keeps a fixed number of acquisitions outstanding, on each connection in turn, and then waits for the releases. */
+  async saturate(lock: Lock, outstanding: number, forMs: number): Promise<void> {
+    const endMs = performance.now() + forMs;
+    const next = (): void => {
+      const nowMs = performance.now();
+      if (nowMs < endMs) this.#acquire(this.#inTurn(), lock, nowMs, next);
+    };
+    for (let count = 0; count < outstanding; count += 1) next();
+    await this.drain();
+  }
+
   /** Stops acquiring, and waits until every request has its reply and every lock has been released. */
   async drain(): Promise<void> {
     this.#demand = null;
@@ -127,42 +140,50 @@ export class PeakLoad {
   #tick(): void {
     const nowMs = performance.now();
     const demand = this.#demand;
-    for (; demand?.rate && this.#nextMs <= nowMs; this.#nextMs += 1_000 / demand.rate) {
-      const connection = this.#connections[this.#started % this.#connections.length];
-      if (connection !== undefined) this.#acquire(connection, demand.lock, this.#nextMs);
-    }
+    for (; demand?.rate && this.#nextMs <= nowMs; this.#nextMs += 1_000 / demand.rate)
+      this.#acquire(this.#inTurn(), LOCKS[demand.lock], this.#nextMs);
     const firstHeld = this.#holds.findIndex(({ untilMs }) => untilMs > nowMs);
-    for (const { connection, release } of this.#holds.splice(
-      0,
-      firstHeld < 0 ? Infinity : firstHeld,
-    ))
-      connection.send(release, this.#succeeded);
+    for (const hold of this.#holds.splice(0, firstHeld < 0 ? Infinity : firstHeld))
+      this.#release(hold);
   }
 
   #refill(connection: Connection): void {
     if (this.#demand?.rate === null && connection.acquiring === 0)
-      this.#acquire(connection, this.#demand.lock, performance.now());
+      this.#acquire(connection, LOCKS[this.#demand.lock], performance.now());
   }
 
-  #acquire(connection: Connection, lock: LockName, scheduledMs: number): void {
+  /** Returns the connection for the next acquisition. */
+  #inTurn(): Connection {
+    return present(this.#connections[this.#started % this.#connections.length], "a connection");
+  }
+
+  #acquire(connection: Connection, lock: Lock, scheduledMs: number, next?: () => void): void {
     const key = `lock:${this.#started++}`;
     connection.acquiring += 1;
-    connection.send(LOCKS[lock].acquire(key), (reply) => {
+    connection.send(lock.acquire(key), (reply) => {
       connection.acquiring -= 1;
-      if (this.#succeeded(reply)) {
+      if (this.#succeeded(reply, lock.granted)) {
         const nowMs = performance.now();
         this.#counts.grantsMs.push(nowMs - scheduledMs);
-        const release = LOCKS[lock].release(key);
-        this.#holds.push({ connection, release, untilMs: nowMs + this.#holdMs });
+        this.#holds.push({ connection, lock, key, untilMs: nowMs + this.#holdMs });
       }
       this.#refill(connection);
+      next?.();
     });
   }
 
-  readonly #succeeded = (reply: string): boolean => {
-    if (reply === "+OK" || reply === ":1") return true;
+  #release(hold: Hold, step = 0): void {
+    const command = hold.lock.release[step];
+    if (command === undefined) return;
+    hold.connection.send(command(hold.key), (reply) => {
+      if (this.#succeeded(reply, ":1")) this.#release(hold, step + 1);
+    });
+  }
+
+  #succeeded(reply: string, expected: string): boolean {
+    if (reply === expected) return true;
     const code = /^-(\S+)/.exec(reply)?.[1] ?? `reply ${reply}`;
     this.#counts.errors[code] = (this.#counts.errors[code] ?? 0) + 1;
     return false;
-  };
+  }
 }

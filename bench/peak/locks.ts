@@ -1,6 +1,8 @@
-/** The requests of the peak load. Each succeeds with the reply `+OK` or `:1`. */
+/** The requests of the peak load. */
 import { createHash } from "node:crypto";
-import { encodeCommand } from "../../test/support/resp-client.ts";
+import { taken } from "../../test/support/moves.ts";
+import { encodeCommand, RespClient } from "../../test/support/resp-client.ts";
+import type { Recording } from "../deployments/redisson.ts";
 import { UNLOCK } from "../scale/load.ts";
 
 /** A reentrant lock on a hash, with a message on release, as Java libraries use. */
@@ -16,7 +18,14 @@ if redis.call("hincrby", KEYS[1], ARGV[1], -1) == 0 then
 end
 return 1`;
 
-export const SCRIPTS = [UNLOCK, ENTER, LEAVE];
+export interface Lock {
+  readonly scripts: readonly string[];
+  readonly acquire: (key: string) => string;
+  /** The reply to a successful acquisition. */
+  readonly granted: string;
+  /** Each command is sent after the previous one has returned `:1`. */
+  readonly release: readonly ((key: string) => string)[];
+}
 
 const KEY = "<key>";
 const LEASE_MS = 30_000;
@@ -33,10 +42,43 @@ function script(text: string, ...args: (string | number)[]): (key: string) => st
 
 export const LOCKS = {
   simple: {
+    scripts: [UNLOCK],
     acquire: template("SET", KEY, "owner", "NX", "PX", LEASE_MS),
-    release: script(UNLOCK, "owner"),
+    granted: "+OK",
+    release: [script(UNLOCK, "owner")],
   },
-  Lua: { acquire: script(ENTER, "owner", LEASE_MS), release: script(LEAVE, "owner") },
-};
+  Lua: {
+    scripts: [ENTER, LEAVE],
+    acquire: script(ENTER, "owner", LEASE_MS),
+    granted: ":1",
+    release: [script(LEAVE, "owner")],
+  },
+} satisfies Record<string, Lock>;
 
 export type LockName = keyof typeof LOCKS;
+
+/** No key is used twice, so one thread ID and one request ID are enough. */
+export function redissonLock({ setup, acquire, release }: Recording): Lock {
+  const replay = (words: readonly string[]) => {
+    const fixed = words.map((word) =>
+      word.replace("<thread>", "1").replace("<request>", "0".repeat(32)),
+    );
+    return (key: string) => encodeCommand(fixed.map((word) => word.replace(KEY, key)));
+  };
+  return {
+    scripts: setup.map(([, , body = ""]) => body),
+    acquire: replay(acquire),
+    granted: "$-1",
+    release: release.map(replay),
+  };
+}
+
+export async function loadScripts(port: number, locks: readonly Lock[]): Promise<void> {
+  const client = await RespClient.connect({ port });
+  try {
+    for (const text of locks.flatMap(({ scripts }) => scripts))
+      await taken(client, "SCRIPT", "LOAD", text);
+  } finally {
+    client.close();
+  }
+}

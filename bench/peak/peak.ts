@@ -1,7 +1,5 @@
 /** Offers the peak load, and then twice the capacity, to direct nodes and to the generated deployment. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { taken } from "../../test/support/moves.ts";
-import { RespClient } from "../../test/support/resp-client.ts";
 import { generatedDeployment } from "../deployments/generated.ts";
 import { PAXLOCK, type Servers } from "../faults/systems.ts";
 import { NO_INSTRUMENTS, Testbed } from "../faults/testbed.ts";
@@ -9,7 +7,7 @@ import { residentBytes, usageOf } from "../peers/usage.ts";
 import type { CapacityRun } from "../scale/testbed.ts";
 import { median, quantile } from "../statistics.ts";
 import { PeakLoad, type Demand } from "./load.ts";
-import { SCRIPTS } from "./locks.ts";
+import { loadScripts, LOCKS } from "./locks.ts";
 import { peakCells, type PeakRow } from "./results.ts";
 
 const FULL = {
@@ -43,7 +41,7 @@ async function measureSystem(name: string, servers: Servers, run: CapacityRun): 
   await using testbed = new Testbed(servers, run.directory, NO_INSTRUMENTS);
   await testbed.startAll();
   const ports = testbed.members.map((member) => testbed.applicationPort(member));
-  for (const port of ports) await loadScripts(port);
+  for (const port of ports) await loadScripts(port, Object.values(LOCKS));
   using load = new PeakLoad(ports, connections, holdMs);
   await load.open();
 
@@ -72,15 +70,6 @@ async function measureSystem(name: string, servers: Servers, run: CapacityRun): 
   if (capacity.served === 0) throw new Error(`${name}: no Lua lock was granted`);
   const overload = await measure({ lock: "Lua", rate: 2 * Math.round(capacity.served) }, 2);
   return [...rows, capacity, overload];
-}
-
-async function loadScripts(port: number): Promise<void> {
-  const client = await RespClient.connect({ port });
-  try {
-    for (const text of SCRIPTS) await taken(client, "SCRIPT", "LOAD", text);
-  } finally {
-    client.close();
-  }
 }
 
 async function observe(testbed: Testbed<Servers>, load: PeakLoad, forMs: number) {

@@ -4,6 +4,7 @@
 // runner: timed (unfinished pairs fail after five seconds)
 import * as assert from "uvu/assert";
 import { measureDeployedCost } from "../../bench/cost/deployed.ts";
+import { measureHeldCost } from "../../bench/cost/held.ts";
 import { measureDeployments } from "../../bench/deployments/deployments.ts";
 import { readPlan } from "../../bench/deployments/plan.ts";
 import { zookeeperService } from "../../bench/peers/servers/zookeeper.ts";
@@ -53,6 +54,16 @@ suite(
       assert.equal(
         costs.map(({ agentMicros }) => agentMicros.median > 0),
         [false, false, true, true, true],
+      );
+    });
+
+    test("the cost of each held lock is compared with that in the last release", async () => {
+      const costs = await withTemporaryDirectory((directory) =>
+        measureHeldCost({ directory, rounds: 1, short: true, progress: () => undefined }),
+      );
+      assert.equal(
+        costs.filter(({ ratio }) => Number.isFinite(ratio?.median)).map(({ name }) => name),
+        ["simple lock", "Redisson lock", "Lua lock"],
       );
     });
 
