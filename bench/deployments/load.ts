@@ -63,13 +63,18 @@ export async function runLoad(
   // Each target has its own generator, except in a closed loop on one host, which has no CPU time to spare.
   const isShared = "workers" in load && testbed.hosts === undefined;
   const groups = isShared ? [targets] : targets.map((member) => [member]);
+  // A team that leaves Redisson for etcd would use its `Mutex`, on one connection.
+  const isMutex = load.lock === "Redisson" && system.client === "etcd";
+  const { lock, ownConnections = false }: Pick<Load, "lock" | "ownConnections"> = isMutex
+    ? { lock: "queued" }
+    : load;
   const generators = groups.map((group, index) => {
     const args = [
       ...[`-system=${system.client}`, `-window=${seconds}s`, `-seed=${3 * seed + index}`],
-      `-queued=${load.lock === "queued"}`,
-      `-lua=${load.lock === "Lua"}`,
-      `-own-connections=${load.ownConnections ?? false}`,
-      ...(load.lock === "Redisson" || load.lock === "Lua"
+      `-queued=${lock === "queued"}`,
+      `-lua=${lock === "Lua"}`,
+      `-own-connections=${ownConnections}`,
+      ...(lock === "Redisson" || lock === "Lua"
         ? [`-replay=${present(recording, "Redisson has been recorded")}`]
         : []),
       ...(system.loginFlags?.(leader) ?? []),

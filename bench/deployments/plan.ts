@@ -23,7 +23,7 @@ export const DELAYS: Record<Topology, { readonly roundTripMs: number; readonly f
   };
 
 export type Load = {
-  /** `Lua` is the Redisson lock with scripts that Paxlock does not recognise. */
+  /** `Lua` is the Redisson lock with scripts that Paxlock does not recognise. For `Redisson`, etcd takes its `Mutex`. */
   readonly lock: "simple" | "queued" | "Redisson" | "Lua";
   readonly at: "all" | "leader" | "followers";
   /** Gives each worker a connection. Otherwise, all requests to a server share one. */

@@ -54,7 +54,7 @@ export async function prepareSubject(name: SystemName): Promise<Subject> {
         name,
         client: "etcd",
         title: `three etcd ${etcdVersion()} with TLS and a login`,
-        locks: ["simple"],
+        locks: ["simple", "Redisson"],
       };
     case "zookeeper":
       return prepareZookeeper();

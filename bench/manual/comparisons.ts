@@ -16,7 +16,10 @@ const TITLES = new Map([
   ["etcd-tls", "etcd, TLS"],
 ]);
 
-const titleOf = ({ system }: Row): string => TITLES.get(system) ?? system;
+function titleOf({ system, load }: Row): string {
+  if (system === "etcd-tls" && load.lock === "Redisson") return "etcd's `Mutex`, TLS";
+  return TITLES.get(system) ?? system;
+}
 
 /** Leaves out the systems without a title, such as earlier commits of Paxlock. */
 export function closedRows({ deployments }: Report): Row[] {

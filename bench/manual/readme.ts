@@ -66,10 +66,13 @@ export function readmeComparison(reports: readonly Report[]): string | null {
     ],
   });
   const redisson = pairs("paxlock-deployed", "Redisson");
+  const mutex = pairs("etcd-tls", "Redisson");
+  const versusMutex = mutex === ABSENT ? "" : `, and etcd's \`Mutex\` ${mutex}`;
   const sentences = [
     `These [benchmarks](docs/benchmarks.md) of ${closed.versions.paxlock} (commit ${closed.versions.commit}) ran on one ${closed.machine.cores}-core machine, with fsync on every write.`,
     `Throughput is that of ${WORKERS} Go workers.`,
-    redisson !== ABSENT && `Redisson's \`RLock\` commands reached ${redisson} pairs per second.`,
+    redisson !== ABSENT &&
+      `Redisson's \`RLock\` commands reached ${redisson} pairs per second${versusMutex}.`,
     redis && redisSentence(redis),
     "Times to acquire are the median (p99) at three hosts, with TLS.",
     open.deployments?.proxyReason && "A proxy added the delays, which hides the effects of TCP.",

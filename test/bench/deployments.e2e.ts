@@ -34,7 +34,7 @@ suite(
     test("every system takes its kinds of lock", async () => {
       const rows = await measure("closed", "machine");
       // The two systems with TLS take no queued lock.
-      assert.is(rows.length, 4 * (system.length - 2) + 5);
+      assert.is(rows.length, 4 * (system.length - 2) + 6);
       assert.equal(
         rows.filter((row) => row.agentMicros).map((row) => `${row.system} ${row.load.lock}`),
         ["simple", "simple", "Redisson"].map((lock) => `paxlock-deployed ${lock}`),
