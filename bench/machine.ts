@@ -85,6 +85,13 @@ export function waitedMs(pid: number): number {
   return Number(waitedNanos) / 1e6;
 }
 
+/** Returns the time that all CPUs have been idle or waiting for a disk, and their total time, in clock ticks. */
+export function machineTicks(): { readonly idle: number; readonly total: number } {
+  const fields = readFileSync("/proc/stat", "utf8").split(/\s+/, 9).slice(1).map(Number);
+  const [, , , idle = NaN, waiting = NaN] = fields;
+  return { idle: idle + waiting, total: fields.reduce((sum, ticks) => sum + ticks) };
+}
+
 /** Returns the CPU time that the main thread of a process has used since its start, in µs. */
 export function mainThreadMicros(pid: number): number {
   const [usedNanos] = readFileSync(`/proc/${pid}/task/${pid}/schedstat`, "utf8").split(" ");

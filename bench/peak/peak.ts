@@ -3,6 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { generatedDeployment } from "../deployments/generated.ts";
 import { PAXLOCK, type Servers } from "../faults/systems.ts";
 import { NO_INSTRUMENTS, Testbed } from "../faults/testbed.ts";
+import { machineTicks, mainThreadMicros } from "../machine.ts";
 import { residentBytes, usageOf } from "../peers/usage.ts";
 import type { CapacityRun } from "../scale/testbed.ts";
 import { median, quantile } from "../statistics.ts";
@@ -79,6 +80,8 @@ async function observe(testbed: Testbed<Servers>, load: PeakLoad, forMs: number)
     atSeconds: performance.now() / 1_000,
     nodeSeconds: usageOf(nodes, null).processorSeconds,
     agentSeconds: usageOf(agents, null).processorSeconds,
+    mainMicros: nodes.map(mainThreadMicros),
+    ticks: machineTicks(),
     bytes: residentBytes([...nodes, ...agents]),
   });
   const start = read();
@@ -87,6 +90,7 @@ async function observe(testbed: Testbed<Servers>, load: PeakLoad, forMs: number)
   const { grantsMs, errors } = load.take();
   const end = read();
   const seconds = end.atSeconds - start.atSeconds;
+  const mainMicros = end.mainMicros.map((micros, at) => micros - (start.mainMicros[at] ?? NaN));
   return {
     seconds,
     served: grantsMs.length / seconds,
@@ -97,6 +101,8 @@ async function observe(testbed: Testbed<Servers>, load: PeakLoad, forMs: number)
     errors,
     nodeCores: (end.nodeSeconds - start.nodeSeconds) / seconds,
     agentCores: (end.agentSeconds - start.agentSeconds) / seconds,
+    idleShare: (end.ticks.idle - start.ticks.idle) / (end.ticks.total - start.ticks.total),
+    busiestMicros: grantsMs.length === 0 ? null : Math.max(...mainMicros) / grantsMs.length,
     startBytes: start.bytes,
     endBytes: end.bytes,
   };
