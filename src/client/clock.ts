@@ -108,20 +108,28 @@ export async function pause(clock: Clock, ms: number, signal?: AbortSignal): Pro
 }
 
 /** Settles like `work`, or rejects with `failure` after `ms`. The work is not cancelled. */
-export async function within<T>(
+export function within<T>(
   clock: Clock,
   work: Promise<T>,
   ms: number,
   failure: () => Error,
 ): Promise<T> {
-  let cancel: (() => void) | undefined;
-  const timeout = new Promise<never>((_, reject) => {
-    if (ms <= TIMEOUT_MS_MAX) cancel = clock.after(ms, () => reject(failure()));
+  if (ms > TIMEOUT_MS_MAX) return work;
+  return new Promise((resolve, reject) => {
+    const cancel = clock.after(ms, () => reject(failure()));
+    work.then(cancel, cancel);
+    work.then(resolve, reject);
   });
-  return Promise.race([work, timeout]).finally(cancel);
 }
 
-/** Resolves when `work` has settled, or after `ms`. Never rejects. */
-export async function waitAtMost(clock: Clock, ms: number, work: Promise<unknown>): Promise<void> {
-  await within(clock, work, ms, () => new Error("timeout")).catch(() => undefined);
+/** Resolves with true when `work` has settled, or with false after `ms`. */
+export function settlesWithin(clock: Clock, work: Promise<unknown>, ms: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const cancel = clock.after(ms, () => resolve(false));
+    const onSettled = (): void => {
+      cancel();
+      resolve(true);
+    };
+    work.then(onSettled, onSettled);
+  });
 }

@@ -128,7 +128,7 @@ class HeldBase implements Held {
     await this.#holding.renew(ttlMs);
   }
 
-  async release(): Promise<boolean> {
+  release(): Promise<boolean> {
     return this.#holding.release();
   }
 
@@ -157,7 +157,7 @@ export class HeldLock extends HeldBase implements Lock {
   }
 
   get mode(): LockMode {
-    return this.#holding.modes.mode;
+    return this.#holding.mode;
   }
 
   async upgrade(options: UpgradeOptions = {}): Promise<void> {

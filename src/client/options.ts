@@ -3,7 +3,6 @@ import { hostname } from "node:os";
 import type { ConnectionOptions } from "node:tls";
 import type { Endpoint } from "../base/address.ts";
 import { withoutLogin } from "../base/hide-login.ts";
-import { manyMayListen } from "./signals.ts";
 import { parseNodeAddress, type Credentials } from "./connections/node-address.ts";
 
 /** The options of `createClient`. */
@@ -209,7 +208,7 @@ export function acquireSettings(options: AcquireOptions, randomId: () => string)
     data: options.data ?? "",
     renew: options.renew ?? true,
     stopMs,
-    signal: manyMayListen(options.signal),
+    signal: options.signal,
   };
 }
 

@@ -1,31 +1,42 @@
 /** Helpers for abort signals. */
 import { setMaxListeners } from "node:events";
 
+/**
+ * The listeners of each signal, which has one event listener for all of them. Any number of requests may share a signal,
+ * and `addEventListener` takes linear time and warns of a leak.
+ */
+const listenersOf = new WeakMap<AbortSignal, Set<() => void>>();
+
+function notifyListeners(this: AbortSignal): void {
+  for (const listener of listenersOf.get(this) ?? []) listener();
+  listenersOf.delete(this);
+}
+
 /** Calls `listener` when `signal` is aborted, immediately if it already is. Returns a function that removes it. */
 export function whenAborted(signal: AbortSignal | undefined, listener: () => void): () => void {
-  if (signal?.aborted === true) listener();
-  else signal?.addEventListener("abort", listener, { once: true });
-  return () => signal?.removeEventListener("abort", listener);
+  const isAborted = signal?.aborted === true;
+  if (isAborted) listener();
+  if (isAborted || signal === undefined) return () => undefined;
+  const listeners = listenersOf.get(signal) ?? new Set();
+  if (listeners.size === 0) {
+    listenersOf.set(signal, listeners);
+    signal.addEventListener("abort", notifyListeners, { once: true });
+  }
+  listeners.add(listener);
+  return () => {
+    if (listeners.delete(listener) && listeners.size === 0)
+      signal.removeEventListener("abort", notifyListeners);
+  };
 }
 
 /** Settles like `work`, or rejects with the signal's reason if it is aborted first. The work is not cancelled. */
-export async function unlessAborted<T>(
-  work: Promise<T>,
-  signal: AbortSignal | undefined,
-): Promise<T> {
+export function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   if (signal === undefined) return work;
-  let unlisten: (() => void) | undefined;
-  const aborted = new Promise<never>((_, reject) => {
-    unlisten = whenAborted(signal, () => reject(signal.reason));
+  return new Promise((resolve, reject) => {
+    const unlisten = whenAborted(signal, () => reject(signal.reason));
+    work.then(unlisten, unlisten);
+    work.then(resolve, reject);
   });
-  return Promise.race([work, aborted]).finally(unlisten);
-}
-
-/** Turns off Node's listener leak warning, because a program may use one signal for any number of requests. */
-export function manyMayListen(signal: AbortSignal | undefined): AbortSignal | undefined {
-  // Test runners may pass a signal from another realm, which `setMaxListeners` rejects.
-  if (signal instanceof EventTarget) setMaxListeners(0, signal);
-  return signal;
 }
 
 /**
@@ -48,6 +59,35 @@ export function signalByClock(abort: AbortController, check: () => void): AbortS
       },
     },
   });
+}
+
+/** A controller that creates its signal and its reason only when they are used, because most locks never use them. */
+export class LazyAbort {
+  readonly #signalOf: (abort: AbortController) => AbortSignal;
+  #used: { readonly abort: AbortController; readonly signal: AbortSignal } | null = null;
+  #reason: (() => Error) | null = null;
+
+  constructor(signalOf = (abort: AbortController): AbortSignal => abort.signal) {
+    this.#signalOf = signalOf;
+  }
+
+  get signal(): AbortSignal {
+    if (this.#used === null) {
+      const abort = new AbortController();
+      this.#used = { abort, signal: this.#signalOf(abort) };
+      // The program may pass the signal to any number of operations.
+      setMaxListeners(0, abort.signal);
+      if (this.#reason !== null) abort.abort(this.#reason());
+    }
+    return this.#used.signal;
+  }
+
+  /** Only the first call has an effect. */
+  abort(reason: () => Error): void {
+    if (this.#reason !== null) return;
+    this.#reason = reason;
+    this.#used?.abort.abort(reason());
+  }
 }
 
 /**

@@ -1,7 +1,7 @@
 /** Watches a lock and yields its state whenever it changes. A slow consumer may skip intermediate states. */
 import { sendBlocking } from "./requests/blocking-request.ts";
 import { readWatch, type LockInfo } from "./requests/replies.ts";
-import { LinkedAbort, manyMayListen } from "./signals.ts";
+import { LinkedAbort } from "./signals.ts";
 import type { Tools } from "./tools.ts";
 
 /** One state of a watched lock. */
@@ -32,7 +32,7 @@ export async function* watch(
   key: string,
   { signal, after = "0" }: WatchOptions,
 ): AsyncGenerator<LockState, never> {
-  const line = await tools.lines.take(key, manyMayListen(signal));
+  const line = await tools.lines.take(key, signal);
   const stop = new LinkedAbort(signal, tools.closing);
   const roundMs = Math.min(ROUND_MS_MAX, ROUND_TIMEOUTS * tools.settings.attemptTimeoutMs);
   try {

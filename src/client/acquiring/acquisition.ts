@@ -59,7 +59,7 @@ export class Acquisition {
 
   /** Returns a command that numbers each attempt. */
   command(keys: readonly string[], args: readonly string[]): Command {
-    return async (call) => this.#counted(call([...args, ...this.#nextNumber(keys)]));
+    return (call) => this.#counted(call([...args, ...this.#nextNumber(keys)]));
   }
 
   #nextNumber(keys: readonly string[]): readonly string[] {

@@ -55,7 +55,8 @@ export class LockRequest {
   readonly #acquisition: Acquisition;
   readonly #settings: AcquireSettings;
   readonly #onDenied: () => Promise<void>;
-  readonly #stop: LinkedAbort;
+  /** Aborted by the caller's signal, or when the client closes. */
+  readonly #stop: Pick<LinkedAbort, "signal" | "unlink">;
   readonly #startMs: number;
   readonly #endMs: number;
 
@@ -69,7 +70,11 @@ export class LockRequest {
     this.#acquisition = acquisition;
     this.#settings = settings;
     this.#onDenied = onDenied;
-    this.#stop = new LinkedAbort(settings.signal, this.#tools.closing);
+    const { closing } = this.#tools;
+    this.#stop =
+      settings.signal === undefined
+        ? { signal: closing, unlink: () => undefined }
+        : new LinkedAbort(settings.signal, closing);
     this.#startMs = this.#tools.clock.nowMs();
     this.#endMs = this.#startMs + settings.waitMs;
   }
@@ -196,7 +201,7 @@ export class LockRequest {
   #command(waitMs: number): Command {
     const acquisition = this.#acquisition;
     const command = acquireCommand(acquisition, { ...this.#settings, waitMs });
-    return async (call) => {
+    return (call) => {
       if (this.openAttempts === 0 && acquisition.tokens.length === 0) acquisition.restart();
       this.openAttempts += 1;
       const attempt = command(call);

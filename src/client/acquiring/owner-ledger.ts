@@ -17,6 +17,8 @@ interface Acquisition {
   knownToken(key: string): bigint | null;
 }
 
+const DONE = Promise.resolve();
+
 export class OwnerLedger {
   readonly #clock: Clock;
   readonly #timeoutMs: number;
@@ -85,8 +87,9 @@ export class OwnerLedger {
     while (this.#cleanups.size > 0) await Promise.all(this.#cleanups.values());
   }
 
-  async #pending(ids: readonly string[]): Promise<void> {
-    await Promise.all(ids.flatMap((id) => this.#cleanups.get(id) ?? []));
+  #pending(ids: readonly string[]): Promise<unknown> {
+    const cleanups = ids.map((id) => this.#cleanups.get(id) ?? DONE);
+    return cleanups.length === 1 ? (cleanups[0] ?? DONE) : Promise.all(cleanups);
   }
 }
 

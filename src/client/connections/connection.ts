@@ -32,6 +32,7 @@ export class Connection {
   /** Rejects the requests in flight. */
   readonly #rejections = new Set<() => void>();
   #failure = "the node closed the connection";
+  #isOpen = true;
 
   private constructor(endpoint: Endpoint, settings: ClientSettings, options: OpenOptions) {
     this.endpoint = endpoint;
@@ -82,7 +83,7 @@ export class Connection {
   }
 
   get isOpen(): boolean {
-    return !this.#ended.signal.aborted;
+    return this.#isOpen;
   }
 
   /** Aborted when either side closes the connection. */
@@ -91,40 +92,39 @@ export class Connection {
   }
 
   /** Sends one command. Rejects with `ServerError`, or with `NoAnswer` if the connection closes or the time is up. */
-  async call(args: readonly string[], timeoutMs: number): Promise<RawReply> {
-    if (!this.isOpen) throw this.#noAnswer(this.#failure, false);
-    let rejectCall = (): void => undefined;
+  call(args: readonly string[], timeoutMs: number): Promise<RawReply> {
+    if (!this.isOpen) return Promise.reject(this.#noAnswer(this.#failure, false));
     const reply = new Promise<RawReply>((resolve, reject) => {
-      rejectCall = reject;
-      this.#link.call(args).then(resolve, reject);
+      const fail = (thrown?: unknown): void => {
+        if (this.#rejections.delete(fail)) reject(this.#errorOf(thrown));
+      };
+      this.#rejections.add(fail);
+      this.#link.call(args).then((value) => {
+        this.#rejections.delete(fail);
+        resolve(value);
+      }, fail);
     });
-    this.#rejections.add(rejectCall);
-    const timeout = () =>
-      new TimedOut(
-        `${formatEndpoint(this.endpoint)}: no reply within ${Math.round(timeoutMs)} ms`,
-        true,
-      );
-    try {
-      return await within(this.#clock, reply, timeoutMs, timeout);
-    } catch (thrown) {
-      if (thrown instanceof NoAnswer) throw thrown;
-      if (!(thrown instanceof Error) || thrown.name !== "ReplyError") {
-        throw this.#noAnswer(this.#failure, true);
-      }
-      const { message } = thrown;
-      throw new ServerError(message, message.startsWith("WRONGCLUSTER ") && this.#onWrongCluster());
-    } finally {
-      this.#rejections.delete(rejectCall);
-    }
+    return within(this.#clock, reply, timeoutMs, () => {
+      const missing = `no reply within ${Math.round(timeoutMs)} ms`;
+      return new TimedOut(`${formatEndpoint(this.endpoint)}: ${missing}`, true);
+    });
   }
 
   /** Requests in flight reject with `NoAnswer` and this reason. A frozen node discards them when it resumes. */
   close(reason: string): void {
     if (!this.isOpen) return;
+    this.#isOpen = false;
     this.#failure = reason;
     this.#ended.abort();
     this.#link.close();
     for (const reject of this.#rejections) reject();
+  }
+
+  #errorOf(thrown: unknown): Error {
+    if (!(thrown instanceof Error) || thrown.name !== "ReplyError")
+      return this.#noAnswer(this.#failure, true);
+    const { message } = thrown;
+    return new ServerError(message, message.startsWith("WRONGCLUSTER ") && this.#onWrongCluster());
   }
 
   #noAnswer(message: string, sent: boolean): NoAnswer {

@@ -1,5 +1,4 @@
 /** Opens and closes a client's connections, and switches to the next node when the current node stops responding. */
-import { setMaxListeners } from "node:events";
 import { formatEndpoint, type Endpoint } from "../../base/address.ts";
 import type { Clock } from "../clock.ts";
 import { Connection } from "./connection.ts";
@@ -38,8 +37,6 @@ export class Dialer {
     this.#platform = platform;
     this.#late = new LateConnections(this.clock, this.closed);
     this.#nodes = settings.endpoints.map((endpoint) => ({ endpoint, avoidedUntilMs: -Infinity }));
-    // Every connection adds a listener.
-    setMaxListeners(0, this.closed);
   }
 
   /**

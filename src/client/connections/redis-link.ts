@@ -46,7 +46,15 @@ export function redisLink(
   let isClosing = false;
   return {
     ready: redis.connect().then(finishHandshake),
-    call: async ([command = "", ...rest]) => redis.call(command, rest) as Promise<RawReply>,
+    call: (args) => {
+      // The requests of one turn of the event loop share a system call.
+      const { stream } = redis;
+      if (redis.status === "ready" && stream.writableCorked === 0) {
+        stream.cork();
+        process.nextTick(() => stream.uncork());
+      }
+      return redis.call(args[0] ?? "", args.slice(1)) as Promise<RawReply>;
+    },
     close: () => {
       // Each disconnect starts a timer, which ioredis never cancels if the socket is already closed.
       if (!isClosing && redis.status !== "end" && redis.status !== "close") redis.disconnect();

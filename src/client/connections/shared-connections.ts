@@ -15,10 +15,16 @@ export class SharedConnections {
     this.#dialer = dialer;
   }
 
-  /** Returns the connection for a new request. Rejects with `NoAnswer` or `ServerError`. */
-  async open(endpoint: Endpoint): Promise<Connection> {
+  /** Returns the open connection for a new request, if there is one. */
+  find(endpoint: Endpoint): Connection | null {
     const current = this.#current.get(endpoint);
-    if (current?.isOpen === true) return current;
+    return current?.isOpen === true ? current : null;
+  }
+
+  /** Like {@link find}, but connects if necessary. Rejects with `NoAnswer` or `ServerError`. */
+  async open(endpoint: Endpoint): Promise<Connection> {
+    const current = this.find(endpoint);
+    if (current !== null) return current;
     const opening = this.#opening.get(endpoint) ?? this.#connect(endpoint);
     this.#opening.set(endpoint, opening);
     return opening;
@@ -55,8 +61,8 @@ export class SharedConnections {
 
   /** Uses the connection for new requests, unless its node already has one. Returns the one in use. */
   #adopt(connection: Connection): Connection {
-    const current = this.#current.get(connection.endpoint);
-    if (current?.isOpen === true) return current;
+    const current = this.find(connection.endpoint);
+    if (current !== null) return current;
     this.#current.set(connection.endpoint, connection);
     return connection;
   }

@@ -1,5 +1,4 @@
 /** A held lock, or several that were acquired together. Connects the parts that keep the lock and detect its loss. */
-import { setMaxListeners } from "node:events";
 import type { Acquisition } from "../acquiring/acquisition.ts";
 import { within } from "../clock.ts";
 import {
@@ -13,12 +12,12 @@ import { HoldWatch } from "./hold-watch.ts";
 import { Lease, localDeadlineMs, type LeaseSpan } from "./lease.ts";
 import { LockRequest, type Granted } from "../acquiring/lock-request.ts";
 import { ModeChanges } from "./mode-changes.ts";
-import { checkLease } from "../options.ts";
+import { checkLease, type LockMode } from "../options.ts";
 import { abandon, release } from "./release.ts";
 import { longestLease, renewAll } from "./renewal.ts";
 import type { Releasable } from "./run-while-held.ts";
 import { SessionKeeper } from "./session-keeper.ts";
-import { signalByClock, unlessAborted } from "../signals.ts";
+import { LazyAbort, signalByClock, unlessAborted } from "../signals.ts";
 import { withdraw } from "../acquiring/withdraw.ts";
 
 /** The longest time that a caller waits for a release. */
@@ -28,14 +27,12 @@ export class Holding implements Releasable {
   readonly keys: readonly string[];
   readonly owner: string;
   readonly isLeftAfterLoss: boolean;
-  /** Aborted with a `LockLostError` when the lock is lost. */
-  readonly signal: AbortSignal;
-  readonly modes: ModeChanges;
   readonly #acquisition: Acquisition;
-  readonly #lost = new AbortController();
-  readonly #revoked = new AbortController();
+  readonly #lost = new LazyAbort((abort) => signalByClock(abort, () => this.check()));
+  readonly #revoked = new LazyAbort();
   /** Aborted when the lock is lost or released, which stops renewals and mode changes. */
-  readonly #ended = new AbortController();
+  readonly #ended = new LazyAbort();
+  #modes: ModeChanges | null = null;
   readonly #lease: Lease;
   readonly #keeper: SessionKeeper | null;
   readonly #watch: HoldWatch;
@@ -70,7 +67,6 @@ export class Holding implements Releasable {
     this.isLeftAfterLoss = settings.reentrant || acquisition.together;
     this.#acquisition = acquisition;
     tools.holdings.add(this);
-    setMaxListeners(0, this.#lost.signal, this.#revoked.signal, this.#ended.signal);
     const lease = new Lease(
       tools.clock,
       {
@@ -92,16 +88,24 @@ export class Holding implements Releasable {
     const lost = lease.lose.bind(lease);
     this.#keeper = session === null ? null : new SessionKeeper(acquisition, { ...session, lost });
     this.#watch = new HoldWatch(acquisition, {
-      isExclusive: () => this.modes.mode === "exclusive",
+      isExclusive: () => this.mode === "exclusive",
       lost,
-      revoked: (key, reason) => this.#revoked.abort(new RevokedError(key, reason)),
+      revoked: (key, reason) => this.#revoked.abort(() => new RevokedError(key, reason)),
     });
-    this.modes = new ModeChanges(acquisition, {
-      lease,
-      watch: this.#watch,
-      ended: this.#ended.signal,
-    });
-    this.signal = signalByClock(this.#lost, () => this.check());
+  }
+
+  /** Aborted with a `LockLostError` when the lock is lost. */
+  get signal(): AbortSignal {
+    return this.#lost.signal;
+  }
+
+  get mode(): LockMode {
+    return (this.#modes ?? this.#acquisition.settings).mode;
+  }
+
+  get modes(): ModeChanges {
+    const hold = { lease: this.#lease, watch: this.#watch, ended: this.#ended.signal };
+    return (this.#modes ??= new ModeChanges(this.#acquisition, hold));
   }
 
   /** In the order of the keys. */
@@ -137,9 +141,8 @@ export class Holding implements Releasable {
   }
 
   /** Releases the lock once. Later calls return the same result. */
-  async release(): Promise<boolean> {
-    this.#release ??= this.#releaseOnce();
-    return this.#release;
+  release(): Promise<boolean> {
+    return (this.#release ??= this.#releaseOnce());
   }
 
   /** Sets a last lease instead of releasing the lock, which then outlives the client. Returns false if it was lost. */
@@ -189,7 +192,7 @@ export class Holding implements Releasable {
   #stop(): void {
     this.#lease.stop();
     this.#watch.stop();
-    this.#ended.abort(new TypeError("the lock has been released"));
+    this.#ended.abort(() => new TypeError("the lock has been released"));
   }
 
   async #releaseOnce(): Promise<boolean> {
@@ -198,7 +201,7 @@ export class Holding implements Releasable {
     const leftMs = Math.max(this.#lease.remainingMs(), settings.attemptTimeoutMs);
     this.#stop();
     const isLost = this.#lease.loss !== null;
-    const released = this.#afterModeChanges(async () => release(acquisition, isLost));
+    const released = this.#afterModeChanges(() => release(acquisition, isLost));
     const said = "the lock becomes free when its lease or session ends, at the latest";
     const timeout = () => new UnavailableError(`releasing ${quoted(this.keys)}`, { said });
     try {
@@ -214,14 +217,15 @@ export class Holding implements Releasable {
   }
 
   /** Runs a cleanup after those of pending mode changes. The owner's new requests wait for it from now on. */
-  async #afterModeChanges<T>(task: () => Promise<T>): Promise<T> {
-    const acquisition = this.#acquisition;
+  #afterModeChanges<T>(task: () => Promise<T>): Promise<T> {
+    const [acquisition, modes] = [this.#acquisition, this.#modes];
     const { ledger } = acquisition.tools;
-    const queued = await ledger.cleanUp(acquisition, async () => {
-      await this.modes.settled();
+    if (modes === null) return ledger.cleanUp(acquisition, task);
+    const queued = ledger.cleanUp(acquisition, async () => {
+      await modes.settled();
       return { result: ledger.cleanUp(acquisition, task) };
     });
-    return queued.result;
+    return queued.then(({ result }) => result);
   }
 
   /** Does not release the lock, because the program may use the rest of the server's lease to stop its work. */
@@ -230,7 +234,7 @@ export class Holding implements Releasable {
     const { ledger, holdings } = acquisition.tools;
     this.#watch.stop();
     this.#keeper?.endSession();
-    this.#ended.abort(error);
+    this.#ended.abort(() => error);
     // A delayed renewal or mode change must not reach the owner's next hold.
     this.#afterModeChanges(async () => {
       if (acquisition.unanswered > 0) await withdraw(acquisition);
@@ -239,6 +243,6 @@ export class Holding implements Releasable {
       ledger.leave(acquisition);
       holdings.delete(this);
     }
-    this.#lost.abort(error);
+    this.#lost.abort(() => error);
   }
 }

@@ -53,8 +53,9 @@ const RETRY_PART = 20;
 export class Lease {
   readonly #clock: Clock;
   readonly #options: LeaseOptions;
-  readonly #renewal: Alarm;
-  readonly #end: Alarm;
+  /** Rings when the next renewal is due, or at the end if that comes first. */
+  readonly #alarm: Alarm;
+  #renewalMs = Infinity;
   /** The end of the maximum hold time. */
   readonly #limitMs: number;
   #ttlMs: number;
@@ -75,8 +76,7 @@ export class Lease {
     this.#ttlMs = options.ttlMs;
     this.#requestedMs = options.ttlMs;
     this.#span = granted;
-    this.#renewal = new Alarm(clock, () => this.#renewAutomatically());
-    this.#end = new Alarm(clock, () => this.check());
+    this.#alarm = new Alarm(clock, () => this.#onAlarm());
     this.#limitMs = clock.nowMs() + options.maxHoldMs;
     this.replace(granted);
   }
@@ -109,7 +109,8 @@ export class Lease {
         await this.#renewOnce(leaseMs);
       } catch (thrown) {
         // Some keys may have received the new lease, so restore the previous one on all.
-        if (this.#state === "held" && this.#options.renews) this.#renewal.set(this.#clock.nowMs());
+        if (this.#options.renews) this.#renewalMs = this.#clock.nowMs();
+        this.#setAlarm();
         throw thrown;
       }
       this.#checkHeld();
@@ -131,16 +132,15 @@ export class Lease {
   /** Stops renewing the lease and reporting its loss. */
   stop(): void {
     if (this.#state === "held") this.#state = "stopped";
-    this.#renewal.clear();
-    this.#end.clear();
+    this.#alarm.clear();
   }
 
   replace(granted: LeaseSpan): void {
     if (this.#state !== "held") return;
     this.#span = granted;
     const remainingMs = Math.min(granted.remainingMs, this.#overlap?.ttlMs ?? Infinity);
+    if (this.#options.renews) this.#renewalMs = granted.sentMs + remainingMs / 3;
     this.#endAt(this.#deadlineOf({ sentMs: granted.sentMs, remainingMs }));
-    if (this.#options.renews) this.#renewal.set(granted.sentMs + remainingMs / 3);
   }
 
   /**
@@ -255,7 +255,21 @@ export class Lease {
 
   #endAt(endMs: number): void {
     this.#endMs = endMs;
-    this.#end.set(Math.min(endMs, this.#limitMs));
+    this.#setAlarm();
+  }
+
+  #setAlarm(): void {
+    if (this.#state === "held")
+      this.#alarm.set(Math.min(this.#renewalMs, this.#endMs, this.#limitMs));
+  }
+
+  #onAlarm(): void {
+    this.check();
+    if (this.#clock.nowMs() >= this.#renewalMs) {
+      this.#renewalMs = Infinity;
+      this.#renewAutomatically();
+    }
+    this.#setAlarm();
   }
 
   #deadlineOf(span: LeaseSpan): number {

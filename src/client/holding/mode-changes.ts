@@ -9,7 +9,7 @@ import { oneAtATime } from "../one-at-a-time.ts";
 import { whole, type AcquireSettings, type LockMode } from "../options.ts";
 import { readGrant, readNumber } from "../requests/replies.ts";
 import type { RequestOptions } from "../requests/requester.ts";
-import { LinkedAbort, manyMayListen, unlessAborted, whenAborted } from "../signals.ts";
+import { LinkedAbort, unlessAborted, whenAborted } from "../signals.ts";
 import { withdraw } from "../acquiring/withdraw.ts";
 
 /** The options of `lock.upgrade()`. */
@@ -44,7 +44,7 @@ export class ModeChanges {
 
   async upgrade({ waitMs = 0, signal }: UpgradeOptions): Promise<void> {
     if (waitMs !== Infinity) whole("waitMs", waitMs, { min: 0 });
-    const stop = new LinkedAbort(manyMayListen(signal), this.#hold.ended);
+    const stop = new LinkedAbort(signal, this.#hold.ended);
     const change = this.#change("exclusive", stop.signal, async () =>
       this.#upgrade({ ...this.#settings("exclusive"), waitMs, signal: stop.signal }),
     );

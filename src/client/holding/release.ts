@@ -14,7 +14,7 @@ import { withdraw } from "../acquiring/withdraw.ts";
 export async function release(acquisition: Acquisition, isLost: boolean): Promise<boolean> {
   const { tools, keys, owner, settings } = acquisition;
   const { suspendedToken, unanswered } = acquisition;
-  const send = async (key: string, token: bigint) => {
+  const send = (key: string, token: bigint) => {
     const args = ["LOCK.RELEASE", key, owner, "TOKEN", String(token)];
     const options = { keys: [key], timeoutMs: Infinity };
     return tools.requester.send("releasing", acquisition.command([key], args), options);

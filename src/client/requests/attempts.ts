@@ -84,12 +84,9 @@ export class Attempts {
     const missing = (what: string): string =>
       `${formatEndpoint(endpoint)}: no ${what} within ${Math.round(timeoutMs)} ms`;
     const noConnection = () => new TimedOut(missing("connection"), false);
-    const connection = await within(
-      clock,
-      this.#connections.open(endpoint),
-      timeoutMs,
-      noConnection,
-    );
+    const connection =
+      this.#connections.find(endpoint) ??
+      (await within(clock, this.#connections.open(endpoint), timeoutMs, noConnection));
     if (this.isOver) throw new NoAnswer("the request has ended", false);
     const attempt: Attempt = { sentMs: clock.nowMs(), reject: () => undefined };
     const result = this.#send(connection, attempt);
@@ -112,13 +109,12 @@ export class Attempts {
   }
 
   async #send(connection: Connection, attempt: Attempt): Promise<Answer> {
-    const call: Call = async (args) => {
-      if (this.isOver) throw new NoAnswer("the attempt was abandoned", false);
-      return new Promise((resolve, reject) => {
+    const call: Call = (args) =>
+      new Promise((resolve, reject) => {
+        if (this.isOver) throw new NoAnswer("the attempt was abandoned", false);
         attempt.reject = reject;
         connection.call(args, Infinity).then(resolve, reject);
       });
-    };
     const isFirst = this.#effective === 0;
     this.#effective += 1;
     try {

@@ -1,5 +1,5 @@
 /** Sends a blocking command on a dedicated connection, and continues it on another node if its node fails. */
-import { pause } from "../clock.ts";
+import { pause, settlesWithin } from "../clock.ts";
 import { quoted } from "../errors.ts";
 import { classify, finalError, timeoutError } from "./failures.ts";
 import type { Command, TimedReply } from "./attempts.ts";
@@ -20,6 +20,9 @@ export interface BlockingRequest {
   readonly command: (waitMs: number) => Command;
   readonly signal: AbortSignal;
 }
+
+/** Most locks are free, so the checks of the node and the queue start only after this time. */
+const UNCHECKED_MS = 50;
 
 /**
  * Returns the first reply, or nil if the wait ends during a failover. Throws `UnavailableError` if no node has accepted
@@ -44,9 +47,10 @@ export async function sendBlocking(
       // The group's clock stops during a failover, so a queued request may end much later than `waitMs`.
       const timeoutMs = waitMs + (owner === null ? line.timeoutMs : requestTimeoutMs);
       const sent = unlessAborted(
-        command(waitMs)(async (args) => line.call(args, timeoutMs)),
+        command(waitMs)((args) => line.call(args, timeoutMs)),
         signal,
       );
+      if (await settlesWithin(clock, sent, UNCHECKED_MS)) return { sentMs, reply: await sent };
       const reply = await nodes.during(
         line,
         owner === null ? sent : queues.during(line, owner, sent),

@@ -23,6 +23,8 @@ export interface RequestOptions {
   readonly atMostOnce?: boolean;
 }
 
+const NOT_TRIED = classify(new NoAnswer("no node was tried", false));
+
 export class Requester {
   readonly #dialer: Dialer;
   readonly #connections: SharedConnections;
@@ -43,15 +45,15 @@ export class Requester {
     options: RequestOptions = {},
   ): Promise<Answer> {
     const keys = options.keys ?? (typeof request === "function" ? [] : request.slice(1, 2));
-    const command: Command = async (call) => {
+    const command: Command = (call) => {
       // Opening the connection may have taken a while.
-      options.signal?.throwIfAborted();
+      if (options.signal?.aborted === true) return Promise.reject(options.signal.reason);
       return typeof request === "function" ? request(call) : call(request);
     };
     this.#refresher.countRequest();
     const attempts = new Attempts(this.#dialer, this.#connections, command);
     try {
-      return await attempts.run(async () => this.#retry(attempts, verb, keys, options));
+      return await attempts.run(() => this.#retry(attempts, verb, keys, options));
     } catch (thrown) {
       throw finalError(thrown, `${verb} ${quoted(keys)}`, keys);
     }
@@ -92,7 +94,7 @@ export class Requester {
     const { clock, settings } = dialer;
     const { attemptMs = settings.attemptTimeoutMs, signal } = options;
     const endMs = clock.nowMs() + (options.timeoutMs ?? settings.requestTimeoutMs);
-    let last = classify(new NoAnswer("no node was tried", false));
+    let last = NOT_TRIED;
     for (let attempt = 0; ; attempt += 1) {
       if (dialer.closed.aborted) throw new ClientClosedError();
       signal?.throwIfAborted();

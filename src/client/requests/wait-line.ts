@@ -13,8 +13,9 @@ import { classify, NoAnswer, TimedOut } from "./failures.ts";
 import type { RawReply } from "../connections/link.ts";
 import { whenAborted } from "../signals.ts";
 
-/** The maximum number of idle connections in the pool. */
+/** The pool closes its idle connections beyond this number, once per {@link TRIM_MS} so that a busy client can reuse them. */
 const IDLE_MAX = 8;
+const TRIM_MS = 1_000;
 
 /** A line is a session together with its current connection. */
 export class WaitLine {
@@ -160,6 +161,7 @@ export class WaitLines {
   readonly #used = new Set<WaitLine>();
   readonly #waiting = new Set<Waiting>();
   #isClosed = false;
+  #cancelTrim: (() => void) | null = null;
 
   constructor(dialer: Dialer) {
     this.#dialer = dialer;
@@ -211,11 +213,13 @@ export class WaitLines {
   give(line: WaitLine): void {
     if (!this.#used.delete(line)) return;
     const [next] = this.#used.size < this.#dialer.settings.maxWaitConnections ? this.#waiting : [];
-    const isKept = !this.#isClosed && line.isReusable && this.#idle.length < IDLE_MAX;
+    const isKept = !this.#isClosed && line.isReusable;
     line.resetTimeout();
     line.idleSinceMs = Math.min(line.idleSinceMs, this.#dialer.clock.nowMs());
     if (isKept) this.#idle.push(line);
     else line.close();
+    if (this.#idle.length > IDLE_MAX)
+      this.#cancelTrim ??= this.#dialer.clock.after(TRIM_MS, () => this.#trim());
     if (next === undefined || this.#isClosed) return;
     this.#waiting.delete(next);
     next.resolve(this.extra(next.key));
@@ -223,9 +227,15 @@ export class WaitLines {
 
   close(): void {
     this.#isClosed = true;
+    this.#cancelTrim?.();
     for (const line of [...this.#idle.splice(0), ...this.#used]) line.close();
     for (const { reject } of this.#waiting) reject(new ClientClosedError());
     this.#waiting.clear();
+  }
+
+  #trim(): void {
+    this.#cancelTrim = null;
+    for (const line of this.#idle.splice(0, this.#idle.length - IDLE_MAX)) line.close();
   }
 
   /**
