@@ -47,7 +47,7 @@ export interface ClientOptions {
    * other requests may be waiting for that lock. @default 64
    */
   readonly maxWaitConnections?: number;
-  /** The maximum number of requests that queue for a dedicated connection. @default 1024 */
+  /** The maximum number of requests that queue for a dedicated connection. @default 100000 */
   readonly maxQueuedWaits?: number;
   /**
    * The longest time in ms for which the client relies on a bound lock after a check. It never relies on more than the
@@ -172,7 +172,7 @@ export function clientSettings(options: ClientOptions): ClientSettings {
     attemptTimeoutMs: whole("attemptTimeoutMs", options.attemptTimeoutMs ?? 2_000, { min: 1 }),
     connectTimeoutMs: whole("connectTimeoutMs", options.connectTimeoutMs ?? 2_000, { min: 1 }),
     maxWaitConnections: whole("maxWaitConnections", options.maxWaitConnections ?? 64, { min: 1 }),
-    maxQueuedWaits: whole("maxQueuedWaits", options.maxQueuedWaits ?? 1024, { min: 0 }),
+    maxQueuedWaits: whole("maxQueuedWaits", options.maxQueuedWaits ?? 100_000, { min: 0 }),
     sessionGraceMs:
       sessionGraceMs === Infinity ? Infinity : whole("sessionGraceMs", sessionGraceMs, { min: 0 }),
     driftRatio: ratio(options.driftRatio ?? 0.01),
