@@ -71,7 +71,7 @@ export interface CampaignOptions {
 }
 
 /** Acquires the election's key. */
-type Hold = (options: AcquireOptions) => Promise<Holding>;
+type Hold = (options: AcquireOptions, isForCallback: boolean) => Promise<Holding>;
 
 /** The random suffix that makes a candidate's owner name unique. */
 const OWNER_TAIL = /:[0-9a-f]{32}$/;
@@ -105,10 +105,13 @@ export class Election {
    * @throws NotAcquiredError if another candidate still leads after `waitMs`.
    */
   async campaign(options: CampaignOptions = {}): Promise<Leadership> {
-    return this.#campaign(options);
+    return this.#campaign(options, false);
   }
 
-  async #campaign({ waitMs = Infinity, signal }: CampaignOptions): Promise<HeldLeadership> {
+  async #campaign(
+    { waitMs = Infinity, signal }: CampaignOptions,
+    isForCallback: boolean,
+  ): Promise<HeldLeadership> {
     const { candidate, data = "", priority = 0 } = this.#options;
     const { clock, randomId } = this.#tools;
     const endMs = clock.nowMs() + waitMs;
@@ -117,7 +120,7 @@ export class Election {
       try {
         // Two processes with the same name must be different owners.
         const owner = `${candidate}:${randomId()}`;
-        const holding = await this.#hold({ ...options, owner, waitMs: leftMs });
+        const holding = await this.#hold({ ...options, owner, waitMs: leftMs }, isForCallback);
         return new HeldLeadership(candidate, holding, this.#led);
       } catch (thrown) {
         leftMs = Math.ceil(endMs - clock.nowMs());
@@ -149,7 +152,7 @@ export class Election {
     work: (leadership: Leadership, signal: LossSignal) => Promise<T>,
     options: CampaignOptions = {},
   ): Promise<T> {
-    const leadership = await this.#campaign(options);
+    const leadership = await this.#campaign(options, true);
     const held = {
       keys: [this.key],
       isLeftAfterLoss: false,

@@ -75,7 +75,7 @@ export class NotAcquiredError extends PaxlockError {
  * - `broken`: another client broke or overwrote the lock.
  * - `not-holder`: the cluster no longer lists this holder, and no event gave the reason.
  * - `session-over`: the session of a bound lock could not be confirmed within its grace period.
- * - `client-closed`: `client.close()` released the lock.
+ * - `client-closed`: `client.close()` was called.
  * - `max-hold`: the lock was held for `maxHoldMs`, and is no longer renewed.
  * - `resigned`: the leader resigned.
  */

@@ -1,13 +1,7 @@
 /** A held lock, or several that were acquired together. Connects the parts that keep the lock and detect its loss. */
 import type { Acquisition } from "../acquiring/acquisition.ts";
 import { within } from "../clock.ts";
-import {
-  quoted,
-  RefusedError,
-  RevokedError,
-  UnavailableError,
-  type LockLostError,
-} from "../errors.ts";
+import { quoted, RefusedError, RevokedError, UnavailableError, LockLostError } from "../errors.ts";
 import { HoldWatch } from "./hold-watch.ts";
 import { Lease, localDeadlineMs, type LeaseSpan } from "./lease.ts";
 import { LockRequest, type Granted } from "../acquiring/lock-request.ts";
@@ -15,7 +9,7 @@ import { ModeChanges } from "./mode-changes.ts";
 import { checkLease, type LockMode } from "../options.ts";
 import { abandon, release } from "./release.ts";
 import { longestLease, renewAll } from "./renewal.ts";
-import type { Releasable } from "./run-while-held.ts";
+import { isStillTaken, type Releasable } from "./run-while-held.ts";
 import { SessionKeeper } from "./session-keeper.ts";
 import { LazyAbort, signalByClock, unlessAborted } from "../signals.ts";
 import { withdraw } from "../acquiring/withdraw.ts";
@@ -36,17 +30,25 @@ export class Holding implements Releasable {
   readonly #lease: Lease;
   readonly #keeper: SessionKeeper | null;
   readonly #watch: HoldWatch;
+  readonly #isForCallback: boolean;
   #release: Promise<boolean> | null = null;
+  /** Set if the client is closing while the callback runs. */
+  #closed: LockLostError | null = null;
+  /** Called when nothing is left to release. */
+  #onFinished: (() => void) | null = null;
 
-  /** Acquires the lock. If that fails, whatever the request has left behind is removed in the background. */
-  static async acquire(acquisition: Acquisition): Promise<Holding> {
+  /**
+   * Acquires the lock. If that fails, whatever the request has left behind is removed in the background.
+   * With `isForCallback`, the caller must pass the result to `runWhileHeld`.
+   */
+  static async acquire(acquisition: Acquisition, isForCallback: boolean): Promise<Holding> {
     const { tools, settings } = acquisition;
     const request = new LockRequest(acquisition, settings);
     const granted = await request.run().catch((thrown: unknown) => {
       abandon(acquisition, request);
       throw thrown;
     });
-    const holding = new Holding(acquisition, granted);
+    const holding = new Holding(acquisition, granted, isForCallback);
     try {
       tools.closing.throwIfAborted();
       if (holding.#keeper !== null) await unlessAborted(holding.#keeper.confirmed, settings.signal);
@@ -59,13 +61,14 @@ export class Holding implements Releasable {
     }
   }
 
-  private constructor(acquisition: Acquisition, granted: Granted) {
+  private constructor(acquisition: Acquisition, granted: Granted, isForCallback: boolean) {
     const { tools, keys, owner, settings } = acquisition;
     acquisition.tokens = granted.tokens;
     this.keys = keys;
     this.owner = owner;
     this.isLeftAfterLoss = settings.reentrant || acquisition.together;
     this.#acquisition = acquisition;
+    this.#isForCallback = isForCallback;
     tools.holdings.add(this);
     const lease = new Lease(
       tools.clock,
@@ -119,6 +122,7 @@ export class Holding implements Releasable {
   }
 
   remainingMs(): number {
+    if (this.#closed !== null) return 0;
     return Math.min(this.#lease.remainingMs(), this.#keeper?.remainingMs() ?? Infinity);
   }
 
@@ -129,6 +133,7 @@ export class Holding implements Releasable {
   }
 
   throwIfLost(): void {
+    if (this.#closed !== null) throw this.#closed;
     this.#keeper?.check();
     this.#lease.throwIfLost();
   }
@@ -151,7 +156,7 @@ export class Holding implements Releasable {
     const { tools, tokens, doubts } = acquisition;
     const span = { sentMs: tools.clock.nowMs(), remainingMs: ttlMs };
     this.#stop();
-    tools.holdings.delete(this);
+    this.#finish();
     tools.ledger.leave(acquisition);
     const renewal = { tokens, ttlMs, withinMs: RELEASE_MS_MAX, signal: tools.closing };
     if ((await renewAll(acquisition, renewal)) !== null) return true;
@@ -160,10 +165,27 @@ export class Holding implements Releasable {
     return acquisition.doubts > doubts && tools.clock.nowMs() >= endMs;
   }
 
-  /** Tells the program to stop, because the client is closing, and then releases the lock. */
+  /**
+   * Tells the program to stop, because the client is closing, and resolves after the release. The lock of a running
+   * callback is renewed until the callback has ended and released it. Call it only once.
+   */
   async closeDown(): Promise<void> {
-    this.#lease.lose("client-closed");
-    await this.release();
+    if (!this.#isForCallback || this.#release !== null) {
+      this.#lease.lose("client-closed");
+      await this.release();
+      return;
+    }
+    const closed = this.#lease.loss ?? new LockLostError(this.keys, "client-closed");
+    await new Promise<void>((resolve) => {
+      this.#onFinished = resolve;
+      this.#closed = closed;
+      this.#lost.abort(() => closed);
+    });
+  }
+
+  #finish(): void {
+    this.#acquisition.tools.holdings.delete(this);
+    this.#onFinished?.();
   }
 
   async #sendRenewal(ttlMs: number, withinMs: number): Promise<LeaseSpan | null> {
@@ -197,7 +219,7 @@ export class Holding implements Releasable {
 
   async #releaseOnce(): Promise<boolean> {
     const acquisition = this.#acquisition;
-    const { clock, settings, holdings } = acquisition.tools;
+    const { clock, settings } = acquisition.tools;
     const leftMs = Math.max(this.#lease.remainingMs(), settings.attemptTimeoutMs);
     this.#stop();
     const isLost = this.#lease.loss !== null;
@@ -212,7 +234,7 @@ export class Holding implements Releasable {
       this.#keeper?.endSession();
       throw thrown;
     } finally {
-      holdings.delete(this);
+      this.#finish();
     }
   }
 
@@ -231,7 +253,7 @@ export class Holding implements Releasable {
   /** Does not release the lock, because the program may use the rest of the server's lease to stop its work. */
   #onLost(error: LockLostError): void {
     const acquisition = this.#acquisition;
-    const { ledger, holdings } = acquisition.tools;
+    const { ledger } = acquisition.tools;
     this.#watch.stop();
     this.#keeper?.endSession();
     this.#ended.abort(() => error);
@@ -241,7 +263,7 @@ export class Holding implements Releasable {
     }).catch(() => undefined);
     if (!this.isLeftAfterLoss) {
       ledger.leave(acquisition);
-      holdings.delete(this);
+      if (!this.#isForCallback || !isStillTaken(error)) this.#finish();
     }
     this.#lost.abort(() => error);
   }

@@ -11,6 +11,11 @@ export interface Releasable {
   release(): Promise<boolean>;
 }
 
+/** True if the loss was the client's own decision, so that the cluster still has the hold. */
+export function isStillTaken(loss: unknown): boolean {
+  return loss instanceof LockLostError && ["max-hold", "client-closed"].includes(loss.reason);
+}
+
 /**
  * Runs `work`, releases the lock and returns the work's result, even if the release fails.
  *
@@ -29,8 +34,7 @@ export async function runWhileHeld<T>(lock: Releasable, work: () => Promise<T>):
   try {
     lock.throwIfLost();
   } catch (lost) {
-    const isAtLimit = lost instanceof LockLostError && lost.reason === "max-hold";
-    if (lock.isLeftAfterLoss || isAtLimit) await release();
+    if (lock.isLeftAfterLoss || isStillTaken(lost)) await release();
     throw lost;
   }
   if (!(await release())) throw new LockLostError(lock.keys, "not-holder");
