@@ -28,6 +28,8 @@ export interface ElectionOptions {
    * @default a tenth of `ttlMs`
    */
   readonly stopMs?: number;
+  /** After this long, in ms, the leadership ends and is no longer renewed. @default Infinity */
+  readonly maxHoldMs?: number;
   /** From 0 to 9. Higher priorities go first if the lock's policy is `priority`. @default 0 */
   readonly priority?: number;
   /**
@@ -58,6 +60,13 @@ export interface Leadership extends AsyncDisposable {
   readonly remainingMs: number;
   /** Throws a `LockLostError` if the leadership has ended. */
   throwIfLost(): void;
+  /**
+   * Replaces the text that observers see about the leader. The epoch stays the same.
+   *
+   * @throws LockLostError if the leadership has ended. RefusedError if the server rejects the text, and UnavailableError
+   * if the change was not confirmed.
+   */
+  proclaim(data: string): Promise<void>;
   /** Aborts the signal, and then lets the next candidate lead. */
   resign(): Promise<void>;
 }
@@ -112,10 +121,16 @@ export class Election {
     { waitMs = Infinity, signal }: CampaignOptions,
     isForCallback: boolean,
   ): Promise<HeldLeadership> {
-    const { candidate, data = "", priority = 0 } = this.#options;
+    const { candidate, data = "", priority = 0, maxHoldMs = Infinity } = this.#options;
     const { clock, randomId } = this.#tools;
     const endMs = clock.nowMs() + waitMs;
-    const options = { ...this.#lease, data, priority, ...(signal === undefined ? {} : { signal }) };
+    const options = {
+      ...this.#lease,
+      data,
+      priority,
+      maxHoldMs,
+      ...(signal === undefined ? {} : { signal }),
+    };
     for (let leftMs = waitMs; ;) {
       try {
         // Two processes with the same name must be different owners.
@@ -168,22 +183,22 @@ export class Election {
   }
 
   /**
-   * Yields the current leader and then each new one, or null while there is none. The iteration ends only by throwing;
+   * Yields the current leader and then each change of the leader or its data, or null while there is none. The iteration ends only by throwing;
    * when `signal` is aborted, it throws the signal's reason.
    */
   async *observe({ signal }: { readonly signal?: AbortSignal } = {}): AsyncGenerator<
     Leader | null,
     never
   > {
-    let last: bigint | null | undefined;
+    let last: Leader | null | undefined;
     for (;;) {
       try {
         const states = watch(this.#tools, this.key, signal === undefined ? {} : { signal });
         for await (const { info } of states) {
           const leader = leaderOf(info);
-          const epoch = leader?.epoch ?? null;
-          if (epoch === last) continue;
-          last = epoch;
+          if (last !== undefined && leader?.epoch === last?.epoch && leader?.data === last?.data)
+            continue;
+          last = leader;
           yield leader;
         }
       } catch (thrown) {
@@ -227,6 +242,11 @@ class HeldLeadership implements Leadership {
   throwIfLost(): void {
     this.#abort.signal.throwIfAborted();
     this.#holding.throwIfLost();
+  }
+
+  async proclaim(data: string): Promise<void> {
+    this.throwIfLost();
+    await this.#holding.renew(undefined, data);
   }
 
   async resign(): Promise<void> {

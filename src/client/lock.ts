@@ -29,7 +29,7 @@ interface Held extends AsyncDisposable {
   readonly signal: LossSignal;
   /**
    * Aborted with a `RevokedError` when another client requests the release with `LOCK.REVOKE` or `client.revoke()`. The
-   * lock stays held. The request may be missed while this client reconnects, or if the lock is shared.
+   * lock stays held.
    */
   readonly revoked: RevokeSignal;
   /**

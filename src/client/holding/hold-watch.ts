@@ -33,6 +33,7 @@ export class HoldWatch {
   readonly #begin: Alarm;
   readonly #unsubscribes: (() => void)[] = [];
   #state: "waiting" | "listening" | "stopped" = "waiting";
+  #findsRevocations = false;
 
   constructor(acquisition: Acquisition, watched: Watched) {
     const { clock } = acquisition.tools;
@@ -54,6 +55,13 @@ export class HoldWatch {
       const onMessage = (message: LockMessage): void => this.#onMessage(key, message);
       this.#unsubscribes.push(tools.events.subscribe({ key, onSubscribed, onMessage }));
     }
+  }
+
+  /** Makes a shared hold read the whole state too, because the program uses the revocation signal. */
+  findRevocations(): void {
+    if (this.#findsRevocations) return;
+    this.#findsRevocations = true;
+    if (!this.#watched.isExclusive()) this.look();
   }
 
   /** Reads the state of all keys, to cover events about a token that was not known yet. */
@@ -88,7 +96,7 @@ export class HoldWatch {
     const isOutdated = (): boolean =>
       this.#state !== "listening" || acquisition.isUpgrading || acquisition.token(key) !== token;
     if (isOutdated()) return;
-    if (!isExclusive()) {
+    if (!isExclusive() && !this.#findsRevocations) {
       // Use LOCK.CHECK, although it cannot reveal a missed revocation, because LOCK.INFO could list thousands of
       // holders.
       const { reply } = await requester.send("inspecting", ["LOCK.CHECK", key, String(token)]);

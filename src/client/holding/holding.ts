@@ -80,7 +80,7 @@ export class Holding implements Releasable {
         driftRatio: tools.settings.driftRatio,
         stopMs: settings.stopMs,
         maxHoldMs: settings.maxHoldMs,
-        renew: async (ttlMs, withinMs) => this.#sendRenewal(ttlMs, withinMs),
+        renew: async (...args) => this.#sendRenewal(...args),
         longest: async (withinMs) => longestLease(acquisition, withinMs),
         lost: (error) => this.#onLost(error),
       },
@@ -118,6 +118,7 @@ export class Holding implements Releasable {
 
   /** Aborted with a `RevokedError` when another client requests the release. */
   get revoked(): AbortSignal {
+    this.#watch.findRevocations();
     return this.#revoked.signal;
   }
 
@@ -138,11 +139,11 @@ export class Holding implements Releasable {
     this.#lease.throwIfLost();
   }
 
-  async renew(ttlMs?: number): Promise<void> {
+  async renew(ttlMs?: number, data?: string): Promise<void> {
     const { bind, stopMs } = this.#acquisition.settings;
     if (ttlMs !== undefined) checkLease(ttlMs, bind, stopMs);
     this.throwIfLost();
-    await this.#lease.renew(ttlMs);
+    await this.#lease.renew(ttlMs, data);
   }
 
   /** Releases the lock once. Later calls return the same result. */
@@ -188,7 +189,7 @@ export class Holding implements Releasable {
     this.#onFinished?.();
   }
 
-  async #sendRenewal(ttlMs: number, withinMs: number): Promise<LeaseSpan | null> {
+  async #sendRenewal(ttlMs: number, withinMs: number, data?: string): Promise<LeaseSpan | null> {
     const acquisition = this.#acquisition;
     const current = () => (acquisition.isUpgrading ? null : acquisition.tokens);
     for (;;) {
@@ -196,7 +197,7 @@ export class Holding implements Releasable {
       const tokens = current();
       const { signal } = this.#ended;
       const { doubts } = acquisition;
-      const span = await renewAll(acquisition, { tokens, ttlMs, withinMs, signal }).catch(
+      const span = await renewAll(acquisition, { tokens, ttlMs, withinMs, signal, data }).catch(
         (thrown: unknown) => {
           // RefusedError promises that nothing has changed, so replace it if an earlier attempt may have shortened the
           // lease.

@@ -39,8 +39,8 @@ export interface LeaseOptions {
   readonly stopMs: number;
   /** The lock counts as lost after this long, even if its lease lasts longer. */
   readonly maxHoldMs: number;
-  /** Sends a renewal. Returns null if the lock is no longer held. */
-  readonly renew: (ttlMs: number, withinMs: number) => Promise<LeaseSpan | null>;
+  /** Sends a renewal, which may replace the holder's data. Returns null if the lock is no longer held. */
+  readonly renew: (ttlMs: number, withinMs: number, data?: string) => Promise<LeaseSpan | null>;
   /** Returns the lock's MAXTTL, or `Infinity` if it has none. */
   readonly longest: (withinMs: number) => Promise<number>;
   /** Called once when the lock is lost, but never after {@link Lease.stop}. */
@@ -101,12 +101,12 @@ export class Lease {
    * Renews immediately. If that succeeds, later renewals also use `ttlMs`. Rejects with `LockLostError` if the lock is
    * lost, and with `TypeError` if it was released.
    */
-  async renew(ttlMs?: number): Promise<void> {
+  async renew(ttlMs?: number, data?: string): Promise<void> {
     await this.#serially(async () => {
       const leaseMs = ttlMs ?? this.#ttlMs;
       this.#checkHeld();
       try {
-        await this.#renewOnce(leaseMs);
+        await this.#renewOnce(leaseMs, data);
       } catch (thrown) {
         // Some keys may have received the new lease, so restore the previous one on all.
         if (this.#options.renews) this.#renewalMs = this.#clock.nowMs();
@@ -221,8 +221,8 @@ export class Lease {
     }
   }
 
-  async #renewOnce(ttlMs: number): Promise<void> {
-    const span = await this.#ask(ttlMs);
+  async #renewOnce(ttlMs: number, data?: string): Promise<void> {
+    const span = await this.#ask(ttlMs, data);
     // The lock may have been released or lost in the meantime.
     if (this.#state !== "held") return;
     if (span === null) {
@@ -234,14 +234,14 @@ export class Lease {
   }
 
   /** Sends a renewal. A shorter lease may take effect before the reply arrives, so it counts immediately. */
-  async #ask(ttlMs: number): Promise<LeaseSpan | null> {
+  async #ask(ttlMs: number, data?: string): Promise<LeaseSpan | null> {
     const [nowMs, beforeMs, span] = [this.#clock.nowMs(), this.#endMs, this.#span];
     this.#requestedMs = ttlMs;
     if (this.#overlap !== null) this.#overlap.ttlMs = Math.min(this.#overlap.ttlMs, ttlMs);
     const asked = { sentMs: nowMs, remainingMs: ttlMs === 0 ? Infinity : ttlMs };
     this.#endAt(Math.min(beforeMs, this.#deadlineOf(asked)));
     try {
-      return await this.#options.renew(ttlMs, this.#endMs - nowMs);
+      return await this.#options.renew(ttlMs, this.#endMs - nowMs, data);
     } catch (thrown) {
       // With several keys, only some of the renewals may have been rejected.
       const isRefused = thrown instanceof RefusedError && this.#options.keys.length === 1;

@@ -11,6 +11,8 @@ interface Renewal {
   readonly ttlMs: number;
   readonly withinMs: number;
   readonly signal: AbortSignal;
+  /** Replaces the holder's data. */
+  readonly data?: string | undefined;
 }
 
 /** Returns the lowest MAXTTL of the keys, or `Infinity` if they have none. */
@@ -29,12 +31,13 @@ export async function longestLease(
 /** Renews every key. Returns null if one of them is no longer held. */
 export async function renewAll(
   acquisition: Acquisition,
-  { tokens, ttlMs, withinMs, signal }: Renewal,
+  { tokens, ttlMs, withinMs, signal, data }: Renewal,
 ): Promise<LeaseSpan | null> {
   const { tools, keys, owner } = acquisition;
   const renewals = keys.map(async (key, index) => {
     const args = ["LOCK.RENEW", key, owner, String(ttlMs)];
     if (tokens !== null) args.push("TOKEN", String(tokens[index] ?? ""));
+    if (data !== undefined) args.push("DATA", data);
     const options = { ...hurried(tools, withinMs), keys: [key], signal };
     const command = acquisition.command([key], args);
     const { reply, sentMs, doubt } = await tools.requester.send("renewing", command, options);

@@ -2,9 +2,11 @@
 import { EventEmitter, on } from "node:events";
 import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
-import type { Client, ClientOptions, Lock } from "../../../src/client/index.ts";
+import type { Client, ClientOptions, Leadership, Lock } from "../../../src/client/index.ts";
 import {
+  ClientClosedError,
   createClient,
+  DeadlockError,
   LockLostError,
   NotAcquiredError,
   UnavailableError,
@@ -19,12 +21,14 @@ function outcome(error: unknown): string {
   if (error instanceof LockLostError) return "lost";
   if (error instanceof NotAcquiredError) return "not-acquired";
   if (error instanceof UnavailableError) return "unavailable";
+  if (error instanceof ClientClosedError) return "closed";
+  if (error instanceof DeadlockError) return "deadlock";
   return String(error);
 }
 
 async function work(
   job: string,
-  lock: Pick<Lock, "signal" | "throwIfLost">,
+  lock: Pick<Lock, "signal" | "revoked" | "throwIfLost"> & Partial<Pick<Leadership, "proclaim">>,
   tokens: readonly unknown[],
 ): Promise<void> {
   console.log(`${job} granted ${tokens.join(" ")}`);
@@ -33,7 +37,13 @@ async function work(
     if (reason instanceof LockLostError && reason.reason !== "resigned")
       console.log(`${job} notified`);
   });
-  for await (const [command] of on(inboxes, job)) {
+  lock.revoked.addEventListener("abort", () => console.log(`${job} revoked`));
+  for await (const [command, data] of on(inboxes, job)) {
+    if (command === "proclaim") {
+      const result = await lock.proclaim?.(data).then(() => "done", outcome);
+      console.log(`${job} proclaimed ${result}`);
+      continue;
+    }
     if (command !== "check") return;
     try {
       lock.throwIfLost();
@@ -58,11 +68,16 @@ async function hold({ job, client, ttlMs, key, signal, args }: Task): Promise<st
   const terms = new Map(pairs.map((pair) => pair.split("=") as [string, string]));
   const number = (name: string): number => Number(terms.get(name) ?? 0);
   const wait = { waitMs: Number(waitMs), signal };
-  const lease = { ttlMs, priority: number("priority") };
+  const lease = {
+    ttlMs: number("ttl") || ttlMs,
+    maxHoldMs: number("hold") || Infinity,
+    priority: number("priority"),
+  };
+  const owner = terms.get("owner");
   const candidate = terms.get("candidate");
   const semaphore = { permits: number("permits"), limit: number("limit") };
   const mode = terms.has("shared") ? "shared" : terms.has("limit") ? semaphore : "exclusive";
-  const options = { ...lease, ...wait, mode } as const;
+  const options = { ...lease, ...wait, mode, ...(owner !== undefined && { owner }) } as const;
   if (candidate !== undefined) {
     const election = client.elect(key, { ...lease, candidate, data: terms.get("data") ?? "" });
     await election.lead(async (lead) => work(job, lead, [lead.epoch]), wait);
@@ -86,6 +101,16 @@ async function observe({ job, client, key, signal }: Task): Promise<string> {
 
 async function enablePriorities({ client, key }: Task): Promise<string> {
   await client.setOptions(key, { policy: "priority" });
+  return "done";
+}
+
+async function setLimit({ client, key, args: [limit] }: Task): Promise<string> {
+  await client.setOptions(key, { limit: Number(limit) });
+  return "done";
+}
+
+async function close({ client }: Task): Promise<string> {
+  await client.close();
   return "done";
 }
 
@@ -124,7 +149,9 @@ for await (const line of createInterface({ input: process.stdin })) {
   } else if (command === "acquire") start(name, args, hold);
   else if (command === "observe") start(name, args, observe);
   else if (command === "priorities") start(name, args, enablePriorities);
+  else if (command === "limit") start(name, args, setLimit);
+  else if (command === "close") start(name, args, close);
   else if (command === "cancel") cancellations.get(name)?.abort("cancelled");
-  else inboxes.emit(name, command);
+  else inboxes.emit(name, command, args.join(" "));
 }
 process.exit(0);
