@@ -1,6 +1,6 @@
 /** Defines `paxlock import`. */
 import type { Command } from "./definition.ts";
-import { NODE_OPTIONS, WHERE } from "./shared-options.ts";
+import { NODE_OPTIONS, SOURCE_OPTIONS, WHERE } from "./shared-options.ts";
 
 export const IMPORT_COMMAND = {
   name: "import",
@@ -34,28 +34,7 @@ export const IMPORT_COMMAND = {
         "Paxlock database that receives the keys, 0 to 15. The URL must then name one source database.",
       default: "the database in the --address URL, otherwise each key's database in Redis",
     },
-    {
-      name: "source-password-file",
-      placeholder: "file",
-      meaning: "File that contains the Redis password, which then stays out of the process list.",
-      default: "the password in the URL",
-    },
-    {
-      name: "source-ca-cert-file",
-      placeholder: "file",
-      meaning: "Certificate authorities that a rediss:// source is verified with.",
-      default: "the public authorities that Node.js trusts",
-    },
-    {
-      name: "source-cert-file",
-      placeholder: "file",
-      meaning: "Client certificate for a rediss:// source.",
-    },
-    {
-      name: "source-key-file",
-      placeholder: "file",
-      meaning: "Unencrypted private key of that certificate.",
-    },
+    ...SOURCE_OPTIONS,
     {
       name: "block-other-data",
       meaning:

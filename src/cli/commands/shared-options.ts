@@ -40,6 +40,32 @@ export const ADDRESS_OPTIONS = [
   },
 ] as const satisfies readonly CommandOption[];
 
+/** The login and the TLS settings of a Redis server. */
+export const SOURCE_OPTIONS = [
+  {
+    name: "source-password-file",
+    placeholder: "file",
+    meaning: "File that contains the Redis password, which then stays out of the process list.",
+    default: "the password in the URL",
+  },
+  {
+    name: "source-ca-cert-file",
+    placeholder: "file",
+    meaning: "Certificate authorities that a rediss:// source is verified with.",
+    default: "the public authorities that Node.js trusts",
+  },
+  {
+    name: "source-cert-file",
+    placeholder: "file",
+    meaning: "Client certificate for a rediss:// source.",
+  },
+  {
+    name: "source-key-file",
+    placeholder: "file",
+    meaning: "Unencrypted private key of that certificate.",
+  },
+] as const satisfies readonly CommandOption[];
+
 export const TENANT_OPTION = {
   name: "tenant",
   placeholder: "name",
