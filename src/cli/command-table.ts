@@ -3,6 +3,7 @@ import { ABANDON_COMMAND } from "./commands/abandon.ts";
 import { AGENT_COMMAND } from "./commands/agent.ts";
 import { AGENTS_COMMAND } from "./commands/agents.ts";
 import { APP_COMMAND } from "./commands/app.ts";
+import { ASSESS_COMMAND } from "./commands/assess.ts";
 import { BACKUP_COMMAND } from "./commands/backup.ts";
 import { BREAK_COMMAND } from "./commands/break.ts";
 import { CALL_COMMAND } from "./commands/call.ts";
@@ -41,6 +42,7 @@ const ROWS: readonly Row[] = [
   { definition: AGENT_COMMAND, load: async () => (await import("./agent/agent.ts")).agent },
   { definition: CHECK_COMMAND, load: async () => (await import("./check.ts")).check },
   { definition: LOCAL_COMMAND, load: async () => (await import("./local/local.ts")).local },
+  { definition: ASSESS_COMMAND, load: async () => (await import("./assess/assess.ts")).assess },
   { definition: INIT_COMMAND, load: async () => (await import("./init/init.ts")).init },
   { definition: APP_COMMAND, load: async () => (await import("./init/app.ts")).app },
   { definition: PASSWORD_COMMAND, load: async () => (await import("./init/password.ts")).password },

@@ -204,8 +204,7 @@ export class NodeClient {
   /** Sends one request. Returns an error reply as a value, and rejects with {@link NodeUnreachable} after a timeout. */
   async call(...args: readonly string[]): Promise<ClientReply> {
     if (this.#failure !== null) throw new NodeUnreachable(this.#failure.message);
-    const parts = args.map((text) => `$${text.length}\r\n${text}\r\n`);
-    this.#socket.write(Buffer.from(`*${args.length}\r\n${parts.join("")}`, "latin1"));
+    this.#send(args);
     let timer: NodeJS.Timeout | undefined;
     try {
       return await new Promise<ClientReply>((resolve, reject) => {
@@ -224,6 +223,13 @@ export class NodeClient {
     }
   }
 
+  /** Sends the last request, and returns the socket, whose next bytes are the reply. */
+  stream(...args: readonly string[]): Socket {
+    this.#socket.removeAllListeners("data").pause();
+    this.#send(args);
+    return this.#socket;
+  }
+
   /** True when requests may still be sent. */
   get isOpen(): boolean {
     return this.#failure === null;
@@ -231,6 +237,11 @@ export class NodeClient {
 
   close(): void {
     this.#fail(new Error("the connection is closed"));
+  }
+
+  #send(args: readonly string[]): void {
+    const parts = args.map((text) => `$${text.length}\r\n${text}\r\n`);
+    this.#socket.write(Buffer.from(`*${args.length}\r\n${parts.join("")}`, "latin1"));
   }
 
   /** True if the peer may be an agent that has delayed the connection's first request. */

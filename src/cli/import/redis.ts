@@ -1,9 +1,10 @@
 /**
- * A connection to the Redis server that is imported, or to one of its replicas.
+ * A connection to the Redis server that is assessed or imported, or to one of its replicas.
  *
  * It never reconnects. All replies therefore come from one server process, and a restart, which could lose the write
  * block or locks, ends the import.
  */
+import type { Duplex } from "node:stream";
 import { formatEndpoint, type Endpoint } from "../../base/address.ts";
 import { isErrorReply, type ClientReply } from "../../resp/reply-parser.ts";
 import { EXIT } from "../output/complain.ts";
@@ -72,6 +73,11 @@ export class Redis {
     const reply = await this.call(...args);
     if (!isErrorReply(reply)) return reply;
     throw new ImportStopped(`Redis ${this.name} rejected ${args[0] ?? ""}: ${reply.text}`);
+  }
+
+  /** Sends MONITOR, and returns the socket, whose next bytes are the reply. No other command may follow. */
+  monitor(): Duplex {
+    return this.#client.stream("MONITOR");
   }
 
   /** Returns the fields of INFO. */
