@@ -23,6 +23,7 @@ const packages = {
   patchelf: "patchelf",
   pgbouncer: "pgbouncer",
   php: "php-cli php-redis php-symfony-lock",
+  "php-laravel": "php-cli php-redis php-laravel-framework",
   pip3: "python3-pip",
   psql: "postgresql-client",
   python3: "python3-venv",
@@ -32,6 +33,7 @@ const packages = {
   "redis-server-8": "redis-server=8.8, and link its redis-server under this name",
   "redis-cli": "redis-tools",
   "redis-benchmark": "redis-tools",
+  "ruby-rails": "ruby-railties ruby-redis ruby-connection-pool",
   openssl: "openssl",
   script: "bsdutils",
   docker: "docker.io",
@@ -54,6 +56,12 @@ const packages = {
 
 export type Program = keyof typeof packages;
 
+/** A framework counts as installed if Debian's package has this file. */
+const frameworks: Partial<Record<Program, string>> = {
+  "php-laravel": "/usr/share/php/Illuminate/autoload.php",
+  "ruby-rails": "/usr/bin/rails",
+};
+
 /** Debian installs network tools here, outside an ordinary user's `PATH`. */
 const systemFolders = ["/usr/sbin", "/sbin"];
 
@@ -68,6 +76,8 @@ if (existsSync(POSTGRESQL)) {
  * is the path of the interpreter that can import Debian's package of that module.
  */
 export function findProgram(program: Program): string | null {
+  const file = frameworks[program];
+  if (file !== undefined) return existsSync(file) ? file : null;
   const module = /^python3-(\w+)$/.exec(program)?.[1];
   if (module !== undefined) {
     return existsSync(`/usr/lib/python3/dist-packages/${module}`) ? "/usr/bin/python3" : null;
