@@ -1,4 +1,5 @@
 /** The reply of LOCK.STATS, which the HTTP API and `paxlock top` also read. */
+import { CONTENDED_LOCK } from "./contended-lock.ts";
 import type { ValueOf } from "./record.ts";
 import { integer, list, millis, nullable, record, required, text, word } from "./record.ts";
 
@@ -27,6 +28,12 @@ const PATTERN_STATS = record({
   lost: integer,
   nearExpiry: integer,
   late: integer,
+  /** The latest keys that have given evidence for `warning`. */
+  examples: list(text),
+  /** The most contended locks at present, worst first. */
+  locks: list(CONTENDED_LOCK),
+  /** 1 if the pattern is folded or configured, and otherwise 0. */
+  merged: integer,
 });
 
 export type PatternStats = ValueOf<typeof PATTERN_STATS>;
@@ -34,6 +41,8 @@ export type PatternStats = ValueOf<typeof PATTERN_STATS>;
 export const LOCK_STATS = record({
   patterns: required(list(PATTERN_STATS)),
   missingNodes: list(integer),
+  /** The tenant to which the reply is confined, if any. */
+  tenant: nullable(text),
 });
 
 export type LockStats = ValueOf<typeof LOCK_STATS>;
@@ -48,7 +57,7 @@ export function leaseAdvice({ warning, late, expired, nearExpiry }: PatternStats
     case "late":
       return `${holds(late)} expired while the owner was still working. ${remedy}.`;
     case "expiring":
-      return `${holds(expired)} expired, although these locks are normally released. ${remedy}, or look for crashes.`;
+      return `${holds(expired)} expired, although these locks are normally released. Look for crashes.`;
     case "near-expiry":
       return `${holds(nearExpiry)} used over 80% of the lease. ${remedy}.`;
     default:

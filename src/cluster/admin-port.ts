@@ -19,6 +19,7 @@ import { replicasCommand } from "./placement/replicas-command.ts";
 import { splitCommand } from "./split/split-command.ts";
 import { StopPermit } from "./members/stop-permit.ts";
 import { read, write } from "./task.ts";
+import type { LockWatch } from "./status/lock-watch.ts";
 
 export interface AdminParts {
   readonly leadership: LeadershipPolicy;
@@ -29,6 +30,7 @@ export interface AdminParts {
   readonly survivors: Survivors;
   readonly levels: FeatureLevels;
   readonly preference: PreferencePolicy;
+  readonly lockWatch: LockWatch;
 }
 
 /** Internal commands are defined in this layer, so they may use more than `AdminPort` offers. */

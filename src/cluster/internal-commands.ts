@@ -12,6 +12,7 @@ import { SURVIVOR, survivorReply } from "./abandon/survivors.ts";
 import { KEEP_GROUP } from "./leaders/manual-handovers.ts";
 import { removeSeveral } from "./members/removals.ts";
 import { NODE_LOCK_STATISTICS } from "./status/lock-statistics.ts";
+import { NODE_HOLD_FACTS, NODE_LOCK_REPORT } from "./status/lock-watch.ts";
 import { SURVEY, surveyReply } from "./split/survey.ts";
 
 type InternalCommand = AdminHandler<readonly string[], Scope>;
@@ -54,6 +55,22 @@ export const INTERNAL_COMMANDS: readonly InternalCommand[] = [
     *run({ context }, [, , databases = ""]) {
       return context.lockStatistics.report(databases);
     },
+  },
+  {
+    name: NODE_HOLD_FACTS,
+    parse,
+    runsOn: ([, node]) => Number(node),
+    isQuery: () => true,
+    *run({ parts }, [, , questions = "[]"]) {
+      return parts.lockWatch.facts(questions);
+    },
+  },
+  {
+    name: NODE_LOCK_REPORT,
+    parse,
+    runsOn: ([, node]) => Number(node),
+    isQuery: () => true,
+    run: ({ parts }, [, , db, key = ""]) => parts.lockWatch.report({ db: Number(db), key }),
   },
   { name: OPEN_SNAPSHOT, parse, run: ({ workflows }) => workflows.backup() },
   {

@@ -6,6 +6,8 @@ import type { QuotaAmounts } from "../machine/keyspace/tenant-bounds.ts";
 import type { PlaceViews } from "../machine/locks/lock-views.ts";
 import type { Role } from "../paxos/effects.ts";
 import type { MemberChange } from "../paxos/members.ts";
+import type { LockSummary } from "../machine/locks/lock-summary.ts";
+import type { LockName } from "../statistics/contended-locks.ts";
 import type { GroupSummary } from "./summary.ts";
 import type { GroupQueries } from "./queries.ts";
 import type { Agreement } from "./agreement.ts";
@@ -53,8 +55,6 @@ export interface HostedGroup {
   readonly behindSinceMs: WallMillis | null;
   /** The size of the group's log on disk. */
   readonly logBytes: number;
-  /** The `DurationCounts` of the lock waits that have ended. A snapshot replaces the array with an empty one. */
-  readonly waitTimes: readonly number[];
   /** The progress of a restore of the whole cluster in this group. */
   readonly restoreStage: "none" | "awaiting" | "loading" | "finished";
   /** True if the group has served writes without a restore, and so accepts none. */
@@ -66,6 +66,9 @@ export interface HostedGroup {
    * about to arrive.
    */
   readonly sessionArrivals: ReadonlyMap<NodeId, number> | null;
+  lockSummary(name: LockName): LockSummary;
+  /** Returns some of the locks for which a request has waited for a second. Successive calls cover all of them. */
+  someQueuedLocks(): readonly LockName[];
   /** Starts a leadership transfer. Returns false if `to` cannot take over now. */
   handOver(to: NodeId): boolean;
   /** Sets whether the leader sends proposals to only a majority at first. */

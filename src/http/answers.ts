@@ -7,6 +7,7 @@ import { FLEET_FAULTS } from "../commands/paxos/fleet.ts";
 import { RESTORE_STATES } from "../admin/status.ts";
 import { PLACE_PHASES, TICKET_STATES } from "../machine/locks/lock-records.ts";
 import { LEASE_WARNINGS } from "../statistics/lease-warning.ts";
+import { LOCK_WARNINGS } from "../statistics/lock-warning.ts";
 
 type Schema = Readonly<Record<string, unknown>>;
 type Answers = Readonly<Record<number, Schema>>;
@@ -439,6 +440,27 @@ export const layout = ofCommand({
 
 const optionalMs = orNull({ ...number, description: "Null without a measurement" });
 
+const contendedLock = object("ContendedLock", {
+  key: text,
+  warning: { type: ["string", "null"], enum: [...LOCK_WARNINGS, null] },
+  refused: { ...number, description: "The attempts that were refused during the present hold" },
+  refusedLastMinute: number,
+  releasedLastMinute: number,
+  waiters: number,
+  usualHoldMs: optionalMs,
+  holder: orNull(
+    object("ContendedLockHolder", {
+      token: text,
+      address: text,
+      clientName: text,
+      user: text,
+      heldMs: number,
+      remainingMs: orNull({ ...number, description: "Null without a lease" }),
+      closedAgoMs: orNull({ ...number, description: "Null unless its connection has closed" }),
+    }),
+  ),
+});
+
 export const lockStats = ofCommand({
   200: said(
     "Patterns with a warning come first, then those with failed or long waits, then the busiest",
@@ -466,9 +488,13 @@ export const lockStats = ofCommand({
           lost: number,
           nearExpiry: number,
           late: number,
+          examples: { ...list(text), description: "The latest keys that have caused the warning" },
+          locks: { ...list(contendedLock), description: "The most contended locks, worst first" },
+          merged: { ...number, description: "1 if the pattern is folded or configured" },
         }),
       ),
       missingNodes: { ...list(number), description: "The nodes whose counts are missing" },
+      tenant: orNull({ ...text, description: "The tenant to which the result is confined" }),
     }),
   ),
 });

@@ -19,7 +19,6 @@ import { usageByLimit } from "../commands/access/tenant.ts";
 import type { EventSource } from "../group/subscriptions.ts";
 import type { LockEventKind } from "../machine/events.ts";
 import { LOCK_KINDS } from "../machine/events.ts";
-import { LockTimer } from "./lock-times.ts";
 import { PATTERN_METRICS } from "./pattern-metrics.ts";
 import { TimeHistogram, type Times } from "./time-histogram.ts";
 import { HEALTH_CAUSES } from "../admin/health.ts";
@@ -402,10 +401,17 @@ const COUNTED = {
     "Lock events in hosted groups; every host counts each event, so do not sum over nodes",
   paxlock_group_lock_events_total:
     "Lock events per hosted group; for the cluster total, take the maximum per group and sum over groups",
-  paxlock_lock_wait_seconds: "Time that granted requests spent in the queue, in hosted groups",
-  paxlock_lock_hold_seconds: "Duration of ended holds, in hosted groups",
+  paxlock_lock_wait_seconds:
+    "Time that requests spent in the queue, in the groups that this node has led; sum over nodes",
+  paxlock_lock_hold_seconds:
+    "Duration of ended holds, in the groups that this node has led; sum over nodes",
 } as const;
 type CountedName = keyof typeof COUNTED;
+
+const LOCK_HISTOGRAMS = [
+  ["paxlock_lock_wait_seconds", "waits"],
+  ["paxlock_lock_hold_seconds", "holds"],
+] as const;
 
 function described(name: CountedName): Description {
   return { name, help: COUNTED[name] };
@@ -431,20 +437,10 @@ export class Metrics {
   /** The latency series by command name as sent, which saves converting the case for every command. */
   readonly #timesBySpelling = new Map<string, Times>();
   readonly #events = new Map<GroupId, Map<LockEventKind, { count: number }>>();
-  readonly #timer: LockTimer;
   #unsubscribes: (() => void)[] | null = null;
 
   constructor(source: MetricsSource) {
     this.#source = source;
-    const histogram = (name: CountedName): ((seconds: number) => void) => {
-      const times = new TimeHistogram(this.#registry, {
-        ...described(name),
-        bounds: LONG_SECONDS,
-      }).of();
-      return (seconds) => {
-        times.add(seconds);
-      };
-    };
     const events = this.#events;
     const countEvents = (name: CountedName, { byGroup }: { byGroup: boolean }): Counter =>
       new Counter({
@@ -461,10 +457,13 @@ export class Metrics {
       });
     countEvents("paxlock_lock_events_total", { byGroup: false });
     countEvents("paxlock_group_lock_events_total", { byGroup: true });
-    this.#timer = new LockTimer({
-      waited: histogram("paxlock_lock_wait_seconds"),
-      held: histogram("paxlock_lock_hold_seconds"),
-    });
+    for (const [name, kind] of LOCK_HISTOGRAMS) {
+      const histogram: TimeHistogram = new TimeHistogram(this.#registry, {
+        ...described(name),
+        bounds: LONG_SECONDS,
+        collect: () => histogram.of().copy(source.server.lockStatistics.collector?.[kind]),
+      });
+    }
     collectDefaultMetrics({ register: this.#registry });
     for (const row of ROWS) this.#add(row);
   }
@@ -491,7 +490,6 @@ export class Metrics {
         times.add(seconds);
       }),
       this.#source.events.subscribe({ kinds: LOCK_KINDS, hostedOnly: true }, (events) => {
-        const nowMs = this.#source.server.monotonicMs();
         // The events of one call belong to one log entry.
         const [{ group }] = events;
         const counts = this.#events.get(group) ?? new Map<LockEventKind, { count: number }>();
@@ -500,7 +498,6 @@ export class Metrics {
           const known = counts.get(event.kind);
           if (known === undefined) counts.set(event.kind, { count: 1 });
           else known.count += 1;
-          this.#timer.record(event, nowMs);
         }
       }),
     ];

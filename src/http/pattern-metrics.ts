@@ -6,12 +6,11 @@ import { maySeePattern } from "../commands/access/visibility.ts";
 import { allDatabases, lockStatsSpec, tenantNames } from "../commands/lock/lock-stats.ts";
 import type { ServerPort } from "../commands/server-port.ts";
 import { escapedText } from "../history/stored-text.ts";
-import { matchesGlob } from "../machine/keyspace/glob.ts";
 import { shownDatabase } from "../machine/namespace.ts";
-import { leaseWarning } from "../statistics/lease-warning.ts";
-import { exampleOf } from "../statistics/name-pattern.ts";
+import { isLeaseTooShort, leaseWarning } from "../statistics/lease-warning.ts";
+import { hasStandbys } from "../statistics/lock-warning.ts";
 import type { PatternCounts } from "../statistics/report.ts";
-import { ranked } from "../statistics/report.ts";
+import { countsOf, ranked } from "../statistics/report.ts";
 import type { Counts } from "../statistics/tally.ts";
 
 const EVENTS: Readonly<Record<string, keyof Counts>> = {
@@ -41,8 +40,18 @@ const GAUGES: readonly {
 }[] = [
   {
     name: "paxlock_pattern_lease_too_short",
-    help: "1 if the pattern has had a lease warning in the last five minutes",
-    read: (row) => Number(leaseWarning(row, "recent") !== null),
+    help: "1 if holds of the pattern have outlasted or nearly used up their lease in the last five minutes",
+    read: (row) => Number(isLeaseTooShort(leaseWarning(row, "recent"))),
+  },
+  {
+    name: "paxlock_pattern_stuck",
+    help: "1 if a lock of the pattern is held far longer than usual while other requests fail or wait",
+    read: ({ locks = [] }) => Number(locks.some(({ warning }) => warning === "stuck")),
+  },
+  {
+    name: "paxlock_pattern_hot",
+    help: "1 if a lock of the pattern is so busy that attempts on it keep failing",
+    read: ({ locks = [] }) => Number(locks.some(({ warning }) => warning === "hot")),
   },
   {
     name: "paxlock_pattern_lease_seconds",
@@ -56,14 +65,14 @@ const GAUGES: readonly {
   },
   {
     name: "paxlock_pattern_wait_p99_seconds",
-    help: "99th percentile of the waits of the pattern's queued requests in the last five minutes",
-    read: ({ recent }) => seconds(recent.waits.quantileMs(0.99)),
+    help: "99th percentile of the waits of the pattern's queued requests in the last five minutes; absent if its locks seldom change hands, as in an election",
+    read: ({ recent }) => (hasStandbys(recent) ? null : seconds(recent.waits.quantileMs(0.99))),
   },
   {
     name: "paxlock_pattern_timed_out_ratio",
-    help: "The pattern's timed-out waits in the last five minutes, relative to those waits plus its grants",
-    read: ({ recent: { timedOut, grants } }) =>
-      timedOut === 0 ? 0 : timedOut / (timedOut + grants),
+    help: "The pattern's timed-out waits in the last five minutes, relative to those waits plus its grants; absent in the same case",
+    read: ({ recent }) =>
+      hasStandbys(recent) ? null : recent.timedOut / Math.max(1, recent.timedOut + recent.grants),
   },
 ];
 
@@ -74,53 +83,46 @@ const OTHERS = "[other]";
 const HIDDEN = "[hidden]";
 
 /**
- * Returns the `pattern` label of a row, and whether only this row has it. A pattern may be a whole key name, such as an
- * e-mail address, so a user that may not read its keys gets only text that the operator has listed.
+ * Returns the `pattern` label of a row. A pattern may be a whole key name, such as a user's name, so a user that may
+ * not read its keys gets only the patterns that the operator has listed.
  */
 function labelOf(
   { db, pattern }: PatternCounts,
   access: Access,
   listed: readonly string[],
-): { readonly label: string; readonly isOwn: boolean } {
+): string {
+  if (pattern !== null && listed.includes(pattern)) return escapedText(pattern);
   const mayRead =
     access.denial(lockStatsSpec, [lockStatsSpec.name]) === null &&
     maySeePattern({ db: 0, access }, db, pattern);
-  if (pattern === null) return { label: mayRead ? OTHERS : HIDDEN, isOwn: mayRead };
-  if (mayRead || listed.includes(pattern)) return { label: escapedText(pattern), isOwn: true };
-  const wider = listed.find((one) => matchesGlob(one, exampleOf(pattern, "*")));
-  return { label: wider === undefined ? HIDDEN : escapedText(wider), isOwn: false };
+  if (!mayRead) return HIDDEN;
+  return pattern === null ? OTHERS : escapedText(pattern);
 }
 
-/**
- * Rows that share a label keep their gauges, so that their alerts still fire. They have no counters, whose sum would
- * fall whenever a row is dropped.
- */
+/** Hidden rows keep their gauges, so that their alerts fire. They have no counters, whose sum would fall with each dropped row. */
 export async function patternMetrics(
-  server: ServerPort,
+  server: Pick<ServerPort, "lockStatistics" | "slots">,
   access: Access,
   listed: readonly string[],
 ): Promise<string> {
   const { collector } = server.lockStatistics;
-  const rows = allDatabases(server).flatMap((db) =>
-    (collector?.rowsOf(db) ?? [])
-      .filter(({ isIdle }) => !isIdle)
-      .map((row) => ({ db, pattern: row.pattern, recent: row.recent(), hour: row.hour(), row })),
-  );
+  const rows = allDatabases(server).flatMap((db) => (collector ? countsOf(collector, db) : []));
   const tenants = tenantNames(server);
   const exported = ranked(rows, "recent")
     .slice(0, NAME_PATTERNS_EXPORTED_MAX)
     .map((counts) => {
       const { db } = counts;
-      const { label, isOwn } = labelOf(counts, access, listed);
-      const labels = { tenant: tenants.get(db) ?? "", db: shownDatabase(db), pattern: label };
-      return { counts, isOwn, labels };
+      const pattern = labelOf(counts, access, listed);
+      return { counts, labels: { tenant: tenants.get(db) ?? "", db: shownDatabase(db), pattern } };
     });
 
   const registry = new Registry();
   const common = { labelNames: ["tenant", "db", "pattern", "event"], registers: [registry] };
   const events = new Counter({ ...EVENTS_METRIC, ...common });
-  for (const { counts, labels } of exported.filter(({ isOwn }) => isOwn)) {
-    const total = counts.row.total();
+  for (const { counts, labels } of exported) {
+    const row = collector?.rowsOf(counts.db).find(({ pattern }) => pattern === counts.pattern);
+    if (row === undefined || labels.pattern === HIDDEN) continue;
+    const total = row.total();
     for (const [event, name] of Object.entries(EVENTS))
       events.inc({ ...labels, event }, total[name]);
   }

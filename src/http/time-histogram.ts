@@ -5,6 +5,7 @@
  * granting a lock. This class is exported through `prom-client` like a built-in metric.
  */
 import type { MetricObjectWithValues, MetricValueWithName, Registry } from "prom-client";
+import type { TotalDurations } from "../statistics/durations.ts";
 
 /** One series of a histogram. */
 export class Times {
@@ -25,6 +26,17 @@ export class Times {
     this.counts[index] = (this.counts[index] ?? 0) + 1;
     this.sum += seconds;
   }
+
+  /** Replaces the counts with those of the lock statistics, if there are any. */
+  copy(durations: TotalDurations | undefined): void {
+    let below = 0;
+    for (const [index, seconds] of [...this.#bounds, Infinity].entries()) {
+      const upTo = durations?.countUpTo(1_000 * seconds) ?? 0;
+      this.counts[index] = upTo - below;
+      below = upTo;
+    }
+    this.sum = (durations?.sumMs ?? 0) / 1_000;
+  }
 }
 
 export class TimeHistogram {
@@ -32,6 +44,7 @@ export class TimeHistogram {
   readonly #help: string;
   readonly #bounds: readonly number[];
   readonly #label: string | null;
+  readonly #collect: (() => void) | undefined;
   readonly #times = new Map<string, Times>();
 
   /**
@@ -45,12 +58,15 @@ export class TimeHistogram {
       readonly help: string;
       readonly bounds: readonly number[];
       readonly label?: string;
+      /** Runs before each export. */
+      readonly collect?: () => void;
     },
   ) {
     this.name = about.name;
     this.#help = about.help;
     this.#bounds = about.bounds;
     this.#label = about.label ?? null;
+    this.#collect = about.collect;
     // The registry uses only a metric's name and its `get` method.
     registry.registerMetric(this as unknown as Parameters<Registry["registerMetric"]>[0]);
   }
@@ -66,6 +82,7 @@ export class TimeHistogram {
   }
 
   async get(): Promise<MetricObjectWithValues<MetricValueWithName<string>>> {
+    this.#collect?.();
     const values = [...this.#times].flatMap(([value, times]) => this.#print(value, times));
     const { name } = this;
     return { name, help: this.#help, type: "histogram", aggregator: "sum", values } as never;

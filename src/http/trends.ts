@@ -5,6 +5,7 @@ import type { NodeActivity } from "../cluster/status/activity.ts";
 import type { ServerPort } from "../commands/server-port.ts";
 import { totalKeys } from "../commands/statistics.ts";
 import { databaseOf, type TenantRecord } from "../machine/access/tenants.ts";
+import { Durations } from "../statistics/durations.ts";
 import {
   TREND_KEPT_MS,
   type ClusterPoint,
@@ -84,7 +85,7 @@ function combine(
     connections: 0,
     stateBytes: 0,
   };
-  const [acquires, waits] = [noDurations(), noDurations()];
+  const [acquires, waits] = [noDurations(), new Durations()];
   const errors = new Map<string, NamedErrorRate>();
   for (const [node, after] of current) {
     const before = previous.get(node);
@@ -104,7 +105,7 @@ function combine(
     totals.connections += after.connections;
     totals.stateBytes = Math.max(totals.stateBytes, after.stateBytes);
     addIncrease(acquires, before.acquireTimes, after.acquireTimes);
-    addIncrease(waits, before.waitTimes, after.waitTimes);
+    waits.add(Durations.between(before.waits ?? [], after.waits ?? []));
   }
   return {
     ...totals,
@@ -113,7 +114,7 @@ function combine(
       .slice(0, TOP_ERRORS_MAX),
     acquireP50Ms: quantileMs(acquires, 0.5),
     acquireP99Ms: quantileMs(acquires, 0.99),
-    waitP50Ms: quantileMs(waits, 0.5),
-    waitP99Ms: quantileMs(waits, 0.99),
+    waitP50Ms: waits.quantileMs(0.5),
+    waitP99Ms: waits.quantileMs(0.99),
   };
 }

@@ -43,6 +43,7 @@ import { PubSub } from "./messages/pubsub.ts";
 import { failureWarning } from "./connections/request-failure.ts";
 import type { ClientTls } from "../transport/tls.ts";
 import { ClientSession } from "./connections/session.ts";
+import { ClientAddresses } from "./diagnostics/client-addresses.ts";
 import { SlowLog } from "./diagnostics/slow-log.ts";
 import { Counters } from "./diagnostics/statistics.ts";
 import type { LinkServer } from "./streams/links.ts";
@@ -75,6 +76,7 @@ export type Dispatch = (args: readonly string[], connection: Connection) => void
 
 export class Server {
   readonly counters = new Counters();
+  readonly addresses = new ClientAddresses();
   readonly slowLog: SlowLog;
   readonly pause: ClientPause;
   readonly intake: Intake;
@@ -241,6 +243,9 @@ export class Server {
         this.monitors.stop(connection.session);
         this.#quota.closed(connection.session.id);
         this.#connections.delete(connection.session.id);
+        const { session, stream } = connection;
+        const hasLeft = session.usesData && stream?.departure !== "moving";
+        this.addresses.closed(session.address, hasLeft ? this.#clock.monotonicMs() : null);
       },
     };
   }
@@ -636,6 +641,7 @@ export class Server {
     const decoder = new RequestDecoder(this.#decoderLimits, { authenticated });
     const connection = new Connection(socket, session, { host: this.#host, decoder, trace });
     this.#connections.set(id, connection);
+    this.addresses.opened(session.address);
     if (!this.#isAlone()) this.#staleInput.accepted(connection.input);
     return connection;
   }

@@ -3,7 +3,11 @@ import type { Millis } from "../base/ids.ts";
 import type { LockSample } from "../machine/locks/lock-samples.ts";
 import { LockSamples } from "../machine/locks/lock-samples.ts";
 import { listingDatabase } from "../machine/namespace.ts";
+import type { LockSource } from "./contended-locks.ts";
+import { ContendedLocks } from "./contended-locks.ts";
+import { TotalDurations } from "./durations.ts";
 import { ExpiredHolds } from "./expired-holds.ts";
+import { isLateDelete, rememberClient, weigh } from "./late-deletes.ts";
 import type { PatternRow } from "./pattern-row.ts";
 import { PatternTable } from "./pattern-table.ts";
 
@@ -18,16 +22,28 @@ const LATE_WEIGHT = 32;
 export class LockCollector {
   /** The state machines of all groups fill this buffer. Call {@link collect} after each slice. */
   readonly samples = new LockSamples();
+  readonly waits = new TotalDurations();
+  readonly holds = new TotalDurations();
+  contended = new ContendedLocks();
   readonly #onError: (thrown: unknown) => void;
-  /** Indexed by database. */
-  #tables: (PatternTable | undefined)[] = [];
+  readonly #configured: readonly string[];
+  #table: PatternTable;
   readonly #expired = new ExpiredHolds();
-  #minute: number;
+  #nowMs: Millis;
 
-  /** `onError` receives the error of a bug, which discards the statistics and has no other effect. */
-  constructor(nowMs: Millis, onError: (thrown: unknown) => void) {
-    this.#minute = Math.floor(nowMs / MINUTE_MS);
+  /**
+   * `onError` receives the error of a bug, which discards the statistics and has no other effect. The glob patterns in
+   * `configured` take precedence over those that are derived from the names.
+   */
+  constructor(
+    nowMs: Millis,
+    onError: (thrown: unknown) => void,
+    configured: readonly string[] = [],
+  ) {
+    this.#nowMs = nowMs;
     this.#onError = onError;
+    this.#configured = configured;
+    this.#table = new PatternTable(minuteOf(nowMs), configured);
   }
 
   collect(): void {
@@ -42,35 +58,69 @@ export class LockCollector {
 
   /** Call this about once per second, with the monotonic time. */
   advanceTo(nowMs: Millis): void {
-    const minute = Math.floor(nowMs / MINUTE_MS);
-    if (minute <= this.#minute) return;
-    this.#minute = minute;
+    const isNewMinute = minuteOf(nowMs) > minuteOf(this.#nowMs);
+    this.#nowMs = Math.max(this.#nowMs, nowMs);
     try {
-      for (const table of this.#tables) table?.advanceTo(minute);
+      if (isNewMinute) this.#table.advanceTo(minuteOf(nowMs));
+    } catch (thrown) {
+      this.#fail(thrown);
+    }
+  }
+
+  /** Compares the contended locks with their state. Call it after {@link advanceTo}. */
+  review(source: LockSource): void {
+    try {
+      this.contended.review(source, this.#nowMs);
     } catch (thrown) {
       this.#fail(thrown);
     }
   }
 
   rowsOf(db: number): readonly PatternRow[] {
-    return this.#tables[db]?.rows ?? [];
+    return this.#table.rowsOf(db);
+  }
+
+  /** Returns the pattern under which a name is counted now. */
+  patternOf(db: number, key: string): string {
+    return this.#table.patternOf(db, key);
+  }
+
+  rowOf(db: number, key: string): PatternRow | null {
+    return this.#table.find(db, key);
   }
 
   forget(db: number): void {
-    this.#tables[db] = undefined;
+    this.#table.forget(db);
+    this.contended.forget(db);
   }
 
   #fail(thrown: unknown): void {
-    this.#tables = [];
+    this.#table = new PatternTable(minuteOf(this.#nowMs), this.#configured);
+    this.contended = new ContendedLocks();
     this.#onError(thrown);
   }
 
   #count(sample: LockSample): void {
     const { kind, key, elapsedMs, spanMs } = sample;
     const db = listingDatabase(sample.db);
+    if (kind === "deleted-absent" || kind === "deleted-foreign") {
+      const row = this.#table.find(db, key);
+      if (row?.isData === false && isLateDelete(this.#expired, row, sample)) countLate(row, key);
+      return;
+    }
     if (kind === "missed" && !this.#expired.take(db, key, sample.owner)) return;
-    const table = (this.#tables[db] ??= new PatternTable(this.#minute));
-    const row = table.rowFor(key, kind === "missed" ? LATE_WEIGHT : 1);
+    const weight = kind === "missed" ? LATE_WEIGHT : kind === "written" ? 0 : 1;
+    const row = this.#table.rowFor(db, key, weight);
+    if (kind === "written") {
+      if (row.pattern !== null) row.written();
+      weigh(row, "stray");
+      return;
+    }
+    if (kind === "acquired") row.hasGrants = true;
+    if (row.isData) {
+      row.score -= weight;
+      return;
+    }
     const tally = row.current;
     switch (kind) {
       case "acquired":
@@ -80,9 +130,12 @@ export class LockCollector {
         return;
       case "released":
         tally.released += 1;
-        tally.holds.record(elapsedMs);
-        if (spanMs > 0 && elapsedMs > NEAR_EXPIRY_SHARE * spanMs && spanMs <= row.longestLeaseMs)
+        this.#countEnd(row, sample, elapsedMs);
+        weigh(row, "released");
+        if (spanMs > 0 && elapsedMs > NEAR_EXPIRY_SHARE * spanMs && spanMs <= row.longestLeaseMs) {
           tally.nearExpiry += 1;
+          row.addExample("near-expiry", key);
+        }
         return;
       case "renewed":
         if (row.awaitedLeases === 0 || spanMs === 0) tally.renewals += 1;
@@ -94,33 +147,56 @@ export class LockCollector {
         return;
       case "expired":
         tally.expired += 1;
-        tally.holds.record(spanMs === 0 ? elapsedMs : Math.min(elapsedMs, spanMs));
+        this.#countEnd(row, sample, spanMs === 0 ? elapsedMs : Math.min(elapsedMs, spanMs));
         this.#expired.add(db, key, sample.owner);
+        rememberClient(this.#expired, db, sample);
+        weigh(row, "expired");
+        row.addExample("expiring", key);
         return;
       case "broken":
       case "lost":
         tally[kind] += 1;
-        tally.holds.record(elapsedMs);
+        this.#countEnd(row, sample, elapsedMs);
         return;
       case "waited":
         tally.waits.record(elapsedMs);
+        this.waits.record(elapsedMs);
         return;
       case "refused":
         tally.refused += 1;
+        this.contended.lockFor(db, key, this.#nowMs)?.refused(sample.owner, this.#nowMs);
         return;
       case "shortened":
         tally.shortened += 1;
         return;
       case "missed":
-        tally.late += 1;
+        countLate(row, key);
         return;
       case "timed-out":
         tally.timedOut += 1;
+        this.contended.lockFor(db, key, this.#nowMs)?.queued(0, this.#nowMs);
         return;
       case "deadlock":
         tally.deadlocked += 1;
     }
   }
+
+  #countEnd(row: PatternRow, { kind, key, spanMs }: LockSample, heldMs: Millis): void {
+    row.current.holds.record(heldMs);
+    this.holds.record(heldMs);
+    const lock = this.contended.find(row.db, key);
+    if (kind === "released") lock?.released(heldMs, spanMs > row.longestLeaseMs);
+    lock?.ended(heldMs);
+  }
+}
+
+function minuteOf(nowMs: Millis): number {
+  return Math.floor(nowMs / MINUTE_MS);
+}
+
+function countLate(row: PatternRow, key: string): void {
+  row.current.late += 1;
+  row.addExample("late", key);
 }
 
 function countLease(row: PatternRow, leaseMs: Millis): void {

@@ -17,6 +17,13 @@ export class Durations implements DurationData {
   readonly counts: number[] = [];
   longestMs: Millis = 0;
 
+  /** Returns the durations that were recorded between two readings of a histogram's counts. */
+  static between(before: readonly number[], after: readonly number[]): DurationData {
+    const counts = after.map((count, bucket) => Math.max(0, count - (before[bucket] ?? 0)));
+    const last = counts.findLastIndex((count) => count > 0);
+    return { counts, longestMs: Math.max(0, middleMsOf(last)) };
+  }
+
   get count(): number {
     return this.counts.reduce((sum, count) => sum + count, 0);
   }
@@ -40,9 +47,13 @@ export class Durations implements DurationData {
     let rank = Math.ceil(share * total);
     if (rank === total) return total === 0 ? null : this.longestMs;
     const bucket = this.counts.findIndex((count) => (rank -= count) <= 0);
-    if (bucket < EXACT_MS) return bucket;
-    const middleMs = (4.5 + (bucket % 4)) * 2 ** ((bucket >> 2) - 1);
-    return Math.min(this.longestMs, middleMs);
+    return Math.min(this.longestMs, middleMsOf(bucket));
+  }
+
+  /** Estimates how many durations were at most `limitMs`. */
+  countUpTo(limitMs: Millis): number {
+    const { counts } = this;
+    return counts.reduce((sum, count, at) => (middleMsOf(at) <= limitMs ? sum + count : sum), 0);
   }
 
   #addTo(bucket: number, count: number): void {
@@ -50,4 +61,18 @@ export class Durations implements DurationData {
     while (counts.length <= bucket) counts.push(0);
     counts[bucket] = (counts[bucket] as number) + count;
   }
+}
+
+/** The durations of all locks since the node started. */
+export class TotalDurations extends Durations {
+  sumMs: Millis = 0;
+
+  override record(durationMs: Millis): void {
+    super.record(durationMs);
+    this.sumMs += durationMs;
+  }
+}
+
+function middleMsOf(bucket: number): Millis {
+  return bucket < EXACT_MS ? bucket : (4.5 + (bucket % 4)) * 2 ** ((bucket >> 2) - 1);
 }

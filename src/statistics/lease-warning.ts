@@ -2,7 +2,7 @@
 import type { Counts } from "./tally.ts";
 
 /** From the strongest evidence to the weakest. */
-export const LEASE_WARNINGS = ["late", "expiring", "near-expiry"] as const;
+export const LEASE_WARNINGS = ["late", "near-expiry", "expiring"] as const;
 
 export type LeaseWarning = (typeof LEASE_WARNINGS)[number];
 
@@ -14,7 +14,7 @@ export interface Windows {
   readonly hour: Readonly<Counts>;
 }
 
-/** Rarer expiries are more likely to be crashes than overruns. A single late release always counts. */
+/** The share of the holds below which only a late release causes a warning. */
 const SHARE_MIN = 0.01;
 
 /** Fewer releases say nothing about how a pattern is normally used. */
@@ -26,9 +26,15 @@ export function leaseWarning(row: Windows, window: "recent" | "hour"): LeaseWarn
   // That row mixes locks with keys that are meant to expire.
   if (row.pattern === null) return null;
   const least = SHARE_MIN * (released + expired);
-  if (expired > 0 && expired >= least && isNormallyReleased(row)) return "expiring";
-  // A library that renews just in time also releases some holds just before their first renewal.
-  return nearExpiry > renewals && nearExpiry >= least ? "near-expiry" : null;
+  // A library that renews just in time releases some holds just before their first renewal. Of the keys that are
+  // meant to expire, some are deleted just before that.
+  if (nearExpiry > renewals && nearExpiry > expired && nearExpiry >= least) return "near-expiry";
+  return expired > 0 && expired >= least && isNormallyReleased(row) ? "expiring" : null;
+}
+
+/** A hold that expires without a later release has probably lost its owner, and a longer lease would not help. */
+export function isLeaseTooShort(warning: LeaseWarning | null): boolean {
+  return warning === "late" || warning === "near-expiry";
 }
 
 /** Idempotency keys are seldom released. ShedLock ends a short job by shortening the lease, and releases after a long one. */

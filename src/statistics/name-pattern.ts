@@ -3,8 +3,8 @@
  *
  * A name consists of words, which are runs of letters, digits and non-ASCII bytes. A word is an ID if it contains a
  * digit, or is a long hexadecimal number or a UUID. Letters before a final number stay, as in `user*`. A short first
- * word with one digit, such as `s3` or `app2`, also stays, because it is usually a namespace. IDs that are joined by
- * `-`, `_` or `.` share one `*`.
+ * word with one digit, such as `s3` or `app2`, also stays, because it is usually a namespace. So does a word such
+ * as `syncS3Buckets`. IDs that are joined by `-`, `_` or `.` share one `*`.
  */
 import { NAME_PATTERN_BYTES_MAX } from "../base/limits.ts";
 
@@ -20,6 +20,12 @@ const CLASSES = Uint8Array.from({ length: 256 }, (_, code) => {
   return code >= 0x80 || /[g-z]/i.test(character) ? OTHER_LETTER : SEPARATOR;
 });
 
+const GLOB_SYNTAX = Uint8Array.from({ length: 257 }, (_, code) =>
+  Number("*?[]\\".includes(String.fromCharCode(code))),
+);
+
+const STAR = 0x2a;
+const BACKSLASH = 0x5c;
 const DASH = 0x2d;
 const DOT = 0x2e;
 const UNDERSCORE = 0x5f;
@@ -32,6 +38,9 @@ const NAMESPACE_LENGTH_MAX = 8;
 /** The rest of a longer name counts as an ID, which limits the time per name. */
 const SCANNED_MAX = 256;
 
+/** Camel case with one short number, after which a new word starts. Few random IDs have this form. */
+const IDENTIFIER = /^[A-Z]?[a-z]{2,}(?:[A-Z][a-z]{2,})*[A-Z]{0,3}\d+(?:[A-Z][a-z]{2,})+$/;
+
 /** Identifies the pattern of a name without building it. The result is a small integer for V8. */
 export function patternHash(name: string): number {
   return scan(name, null) >> 2;
@@ -40,10 +49,12 @@ export function patternHash(name: string): number {
 export function patternOf(name: string): string {
   const codes: number[] = [];
   scan(name, codes);
-  const texts = codes.map((code) =>
-    code === WILDCARD ? "*" : String.fromCharCode(code).replace(/[*?[\]\\]/, "\\$&"),
-  );
-  return texts.join("");
+  const bytes: number[] = [];
+  for (const code of codes) {
+    if (GLOB_SYNTAX[code] === 1) bytes.push(BACKSLASH);
+    bytes.push(code === WILDCARD ? STAR : code);
+  }
+  return String.fromCharCode(...bytes);
 }
 
 /** Returns a name of the pattern, with `id` in place of each wildcard. */
@@ -96,7 +107,10 @@ function scan(name: string, codes: number[] | null): number {
     }
     const isHex = ((letters | laterLetters) & OTHER_LETTER) === 0;
     let isId = digits > 0 || (isHex && at - start >= HEX_ID_LENGTH_MIN);
-    if (start === 0 && digits === 1 && keptEnd > 0 && at < end && isNamespace(at, isHex)) {
+    if (
+      (start === 0 && digits === 1 && keptEnd > 0 && at < end && isNamespace(at, isHex)) ||
+      (laterLetters !== 0 && digits <= 3 && !isHex && IDENTIFIER.test(name.slice(start, at)))
+    ) {
       for (; keptEnd < at; keptEnd += 1) lettersHash = mix(lettersHash, name.charCodeAt(keptEnd));
       isId = false;
     } else if (isId && (isHex || laterLetters !== 0)) {

@@ -1,11 +1,19 @@
 /** The tallies of one pattern on one node. Time is counted in whole minutes of the node's monotonic clock. */
 import type { Millis } from "../base/ids.ts";
+import { WATCHED_KEY_BYTES_MAX } from "../base/limits.ts";
+import type { LeaseWarning } from "./lease-warning.ts";
+import { LEASE_WARNINGS } from "./lease-warning.ts";
 import { activityOf, Tally } from "./tally.ts";
 
 /** Each window also includes the period that has begun. */
 const RECENT_MINUTES = 5;
 const HOUR_PERIODS = 6;
 const PERIOD_MINUTES = 10;
+
+export const EXAMPLES_MAX = 3;
+
+/** For each warning, the keys that have last given evidence for it, newest first. */
+export type Examples = Record<LeaseWarning, string[]>;
 
 interface ClosedTally {
   /** The number of the minute or period. */
@@ -14,6 +22,7 @@ interface ClosedTally {
 }
 
 export class PatternRow {
+  readonly db: number;
   /** Null for the row of all other patterns. */
   readonly pattern: string | null;
   /** Receives the samples of this minute. */
@@ -24,14 +33,38 @@ export class PatternRow {
   longestLeaseMs: Millis = 0;
   /** The grants without a lease, which the next renewal may give them, as with `SETNX` and `EXPIRE`. */
   awaitedLeases = 0;
+  /** True if the row is folded or configured, so that it takes names with different patterns of their own. */
+  isMerged = false;
+  hasGrants = false;
+  /** Positive while the keys are deleted as locks are: once, and by their owner. See `late-deletes.ts`. */
+  lockEvidence = 0;
+  readonly examples: Examples = { late: [], "near-expiry": [], expiring: [] };
+  /** The last minute with a plain SET. */
+  #writtenMinute = -Infinity;
   #minute: number;
   #minutes: ClosedTally[] = [];
   #periods: ClosedTally[] = [];
   readonly #closedTotal = new Tally();
 
-  constructor(pattern: string | null, minute: number) {
+  constructor(db: number, pattern: string | null, minute: number) {
+    this.db = db;
     this.pattern = pattern;
     this.#minute = minute;
+  }
+
+  /** True if only SET without a condition has created these keys in the last hour, so that they are no locks. */
+  get isData(): boolean {
+    return !this.hasGrants && this.#minute - this.#writtenMinute <= HOUR_PERIODS * PERIOD_MINUTES;
+  }
+
+  written(): void {
+    this.#writtenMinute = this.#minute;
+  }
+
+  addExample(warning: LeaseWarning, key: string): void {
+    const keys = this.examples[warning];
+    if (key.length > WATCHED_KEY_BYTES_MAX || keys.includes(key)) return;
+    if (keys.unshift(key) > EXAMPLES_MAX) keys.pop();
   }
 
   /** Closes the current tally, and forgets those that have left their window. */
@@ -63,6 +96,19 @@ export class PatternRow {
     this.current.add(other.current);
     this.#minutes = merged(this.#minutes, other.#minutes);
     this.#periods = merged(this.#periods, other.#periods);
+  }
+
+  /** Like {@link absorb}, for a row whose names belong to this pattern from now on. */
+  succeed(other: PatternRow): void {
+    this.absorb(other);
+    this.score += other.score;
+    this.longestLeaseMs = Math.max(this.longestLeaseMs, other.longestLeaseMs);
+    this.awaitedLeases += other.awaitedLeases;
+    this.hasGrants ||= other.hasGrants;
+    this.lockEvidence += other.lockEvidence;
+    this.#writtenMinute = Math.max(this.#writtenMinute, other.#writtenMinute);
+    for (const warning of LEASE_WARNINGS)
+      for (const key of other.examples[warning]) this.addExample(warning, key);
   }
 
   recent(): Tally {

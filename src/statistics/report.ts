@@ -3,12 +3,19 @@ import type { NodeId } from "../base/ids.ts";
 import { NAME_PATTERNS_REPORTED_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import type { LockCollector } from "./collector.ts";
-import { leaseWarning } from "./lease-warning.ts";
+import type { LockReport } from "./contended-lock.ts";
+import { isWorthShowing, worstFirst } from "./contended-lock.ts";
+import type { LockName } from "./contended-locks.ts";
+import { LEASE_WARNINGS, leaseWarning } from "./lease-warning.ts";
+import type { Examples } from "./pattern-row.ts";
+import { EXAMPLES_MAX } from "./pattern-row.ts";
 import type { TallyData } from "./tally.ts";
 import { activityOf, Tally } from "./tally.ts";
 
 /** The threshold of the alert PaxlockLongWaits. */
 const LONG_WAIT_MS = 30_000;
+
+const WORST_LOCKS_MAX = 5;
 
 export type Window = "recent" | "hour";
 
@@ -18,6 +25,11 @@ export interface PatternCounts<Counted extends TallyData = Tally> {
   readonly pattern: string | null;
   readonly recent: Counted;
   readonly hour: Counted;
+  /** The most contended locks, worst first. The previous release reports neither this nor the following fields. */
+  readonly locks?: readonly LockReport[];
+  readonly examples?: Examples;
+  /** See `PatternRow.isMerged`. */
+  readonly isMerged?: boolean;
 }
 
 export interface ClusterStatistics {
@@ -36,18 +48,41 @@ export interface StatisticsQuery {
 export interface LockStatisticsPort {
   /** Asks all nodes. */
   query(query: StatisticsQuery): void;
+  /** Asks the lock's leader. `done` receives null if that cannot report. */
+  queryLock(name: LockName, done: (lock: LockReport | null) => void): void;
   /** This node's own counts. Null if it collects none. */
-  readonly collector: Pick<LockCollector, "rowsOf"> | null;
+  readonly collector: CollectorView | null;
+}
+
+export type CollectorView = Pick<
+  LockCollector,
+  "rowsOf" | "patternOf" | "contended" | "waits" | "holds"
+>;
+
+/** Returns a node's rows of one database. A contended lock is listed even if its pattern has no counts. */
+export function countsOf(collector: CollectorView, db: number): PatternCounts[] {
+  const locks = new Map<string | null, LockReport[]>();
+  const reports = collector.contended.of(db).map((lock) => lock.report());
+  for (const report of reports.filter(isWorthShowing).sort(worstFirst)) {
+    const pattern = collector.patternOf(db, report.key);
+    locks.set(pattern, [...(locks.get(pattern) ?? []), report].slice(0, WORST_LOCKS_MAX));
+  }
+  const rows: PatternCounts[] = [];
+  for (const row of collector.rowsOf(db)) {
+    if (row.isIdle) continue;
+    const { pattern, examples, isMerged } = row;
+    const [recent, hour] = [row.recent(), row.hour()];
+    rows.push({ db, pattern, recent, hour, locks: locks.get(pattern) ?? [], examples, isMerged });
+    locks.delete(pattern);
+  }
+  for (const [pattern, worst] of locks)
+    rows.push({ db, pattern, recent: new Tally(), hour: new Tally(), locks: worst });
+  return rows;
 }
 
 /** Returns a node's rows as JSON. */
 export function encodeReport(collector: LockCollector, databases: readonly number[]): string {
-  const rows = databases.flatMap((db) =>
-    collector
-      .rowsOf(db)
-      .filter(({ isIdle }) => !isIdle)
-      .map((row) => ({ db, pattern: row.pattern, recent: row.recent(), hour: row.hour() })),
-  );
+  const rows = databases.flatMap((db) => countsOf(collector, db));
   return JSON.stringify(limited(ranked(rows, "hour"), NAME_PATTERNS_REPORTED_MAX));
 }
 
@@ -55,10 +90,11 @@ export function sumOfReports(reports: readonly string[]): PatternCounts[] {
   return summed(reports.flatMap((report) => JSON.parse(report) as PatternCounts<TallyData>[]));
 }
 
-/** Sorts the rows with a warning first, then those with failed or long waits, then the busiest. */
+/** Sorts the rows with a stuck or hot lock first, then those with a lease warning, then those with failed or long waits, then the busiest. */
 export function ranked<Row extends PatternCounts>(rows: readonly Row[], window: Window): Row[] {
   const rankOf = (row: Row): number => {
     const { timedOut, deadlocked, waits } = row[window];
+    if (row.locks?.some(({ warning }) => warning !== null) === true) return -1;
     if (leaseWarning(row, window) !== null) return 0;
     if (timedOut + deadlocked > 0 || waits.longestMs > LONG_WAIT_MS) return 1;
     return row.pattern === null ? 3 : 2;
@@ -77,12 +113,25 @@ export function limited(rows: readonly PatternCounts[], count: number): readonly
 
 function summed(rows: readonly PatternCounts<TallyData>[]): PatternCounts[] {
   const sums = new Map<string, PatternCounts>();
-  for (const { db, pattern, recent, hour } of rows) {
+  for (const row of rows) {
+    const { db, pattern } = row;
     const name = pattern === null ? `${db}` : `${db} ${pattern}`;
-    const sum = sums.get(name) ?? { db, pattern, recent: new Tally(), hour: new Tally() };
-    sum.recent.add(recent);
-    sum.hour.add(hour);
-    sums.set(name, sum);
+    const sum = sums.get(name);
+    const examples: Examples = { late: [], "near-expiry": [], expiring: [] };
+    for (const warning of LEASE_WARNINGS) {
+      const keys = [...(sum?.examples?.[warning] ?? []), ...(row.examples?.[warning] ?? [])];
+      examples[warning] = [...new Set(keys)].slice(0, EXAMPLES_MAX);
+    }
+    const locks = [...(sum?.locks ?? []), ...(row.locks ?? [])].sort(worstFirst);
+    sums.set(name, {
+      db,
+      pattern,
+      recent: (sum?.recent ?? new Tally()).add(row.recent),
+      hour: (sum?.hour ?? new Tally()).add(row.hour),
+      locks: locks.slice(0, WORST_LOCKS_MAX),
+      examples,
+      isMerged: sum?.isMerged === true || row.isMerged === true,
+    });
   }
   return [...sums.values()];
 }

@@ -251,7 +251,7 @@ export function fakeServer(
       records: () => [],
     },
     aclLog: new AclLog(),
-    lockStatistics: { collector: null, query: () => undefined },
+    lockStatistics: { collector: null, query: () => undefined, queryLock: () => undefined },
     historyQueries: { query: (_, done) => done({ kind: "off" }) },
     config: () => settings,
     setConfig: (pairs) => {

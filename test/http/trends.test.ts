@@ -3,6 +3,7 @@ import * as assert from "uvu/assert";
 import { countDuration, noDurations, quantileMs } from "../../src/base/duration-counts.ts";
 import type { NodeActivity } from "../../src/cluster/status/activity.ts";
 import { Trends } from "../../src/http/trends.ts";
+import { Durations } from "../../src/statistics/durations.ts";
 import { fakeServer } from "../commands/fakes.ts";
 import { suite } from "../support/suite.ts";
 
@@ -10,6 +11,12 @@ function times(...all: number[]): number[] {
   const counts = noDurations();
   for (const ms of all) countDuration(counts, ms);
   return counts;
+}
+
+function waits(...all: number[]): number[] {
+  const durations = new Durations();
+  for (const ms of all) durations.record(ms);
+  return durations.counts;
 }
 
 const IDLE: NodeActivity = {
@@ -44,18 +51,15 @@ suite("http/trends", (test) => {
 
   test("rates are added by each node's own clock, and quantiles cover only the interval", () => {
     const point = pointOf(
-      [
-        { waitTimes: times(60_000) },
-        { atMs: 5_000, commands: 50, waitTimes: times(60_000, 10, 10) },
-      ],
+      [{ waits: waits(60_000) }, { atMs: 5_000, commands: 50, waits: waits(60_000, 10, 10) }],
       [
         { atMs: 90_000, commands: 7 },
-        { atMs: 94_000, commands: 407, waitTimes: times(900) },
+        { atMs: 94_000, commands: 407, waits: waits(900) },
       ],
     );
     assert.equal(
       [point?.commandsPerSecond, point?.connections, point?.waitP50Ms, point?.waitP99Ms],
-      [110, 2, quantileMs(times(10), 1), quantileMs(times(900), 1)],
+      [110, 2, 11, 960],
     );
   });
 

@@ -1,5 +1,6 @@
 /** Who sees which patterns, and how their names appear, in the command, `paxlock top`, the HTTP API and the metrics. */
 import * as assert from "uvu/assert";
+import { CONTENDED_LOCK } from "../../src/admin/contended-lock.ts";
 import type { LockStats } from "../../src/admin/lock-stats.ts";
 import { LOCK_STATS } from "../../src/admin/lock-stats.ts";
 import { NAME_PATTERNS_EXPORTED_MAX, TENANTS_MAX } from "../../src/base/limits.ts";
@@ -9,6 +10,7 @@ import { freePort } from "../support/ports.ts";
 import type { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
 import { startOnTerminal } from "../support/terminal.ts";
+import { until } from "../support/until.ts";
 
 type Get = (path: string, user?: string) => Promise<string>;
 
@@ -80,6 +82,57 @@ suite("statistics/access", (test) => {
     });
   });
 
+  test("a user sees only the contended locks of its tenant, and their holders only with LOCK.INFO", async () => {
+    await withNode(async (node, admin) => {
+      for (const name of ["shop", "bank"]) await admin.call("TENANT", "SET", name);
+      const shop = await logIn(node, "shop", "~* +@all tenant=shop");
+      await lock(shop, "order:1", "order:1", "order:1", "order:1");
+      const users = {
+        owner: "~* +@all tenant=shop",
+        counter: "~* +lock.stats tenant=shop",
+        clerk: "~seat:* +@all tenant=shop",
+        bank: "~* +@all tenant=bank",
+      };
+      const seen: Record<string, unknown> = {};
+      for (const [name, rules] of Object.entries(users)) {
+        const client = await logIn(node, name, rules);
+        const one = CONTENDED_LOCK.decode(await client.call("LOCK.STATS", "KEY", "order:1"));
+        const all = LOCK_STATS.decode(await client.call("LOCK.STATS", "ALL"))?.patterns ?? [];
+        seen[name] = [one, ...all.flatMap(({ locks }) => locks)].map(
+          (each) => `${each?.refused ?? 0} ${each?.holder?.user ?? "-"}`,
+        );
+      }
+
+      assert.equal(seen, {
+        owner: ["3 shop", "3 shop"],
+        counter: ["3 -", "3 -"],
+        clerk: ["0 -"],
+        bank: ["0 -"],
+      });
+    });
+  });
+
+  test("paxlock info prints the command that breaks the hold of a closed connection, and no later one", async () => {
+    await withNode(async (node, admin) => {
+      const run = (...args: string[]) => runPaxlock([...args, "--port", String(node.port)]);
+      const holder = await node.client();
+      await lock(holder, "job:1", "job:1");
+      holder.close();
+      const text = await until("the node has noticed the close", async () => {
+        const { stdout } = await run("info", "job:1");
+        return stdout.includes("connection closed") ? stdout : null;
+      });
+      assert.match(text, "1 refusal during this hold");
+      const command = [...(/paxlock (break .*)/.exec(text)?.[1]?.split(" ") ?? []), "--yes"];
+
+      assert.is((await run(...command)).code, 0);
+      await lock(admin, "job:1");
+      assert.match((await run(...command)).stderr, "its holder has changed");
+      assert.is(await admin.call("EXISTS", "job:1"), 1);
+      assert.is((await run("break", "--token", "x", "--yes", "job:1")).code, 2);
+    });
+  });
+
   test("the metrics hide the names that the user may not read", async () => {
     await withNode(async (node, admin, get) => {
       await lock(admin, "job:1", "secret:1", "private:1");
@@ -117,7 +170,7 @@ suite("statistics/access", (test) => {
         [...new Set(text.match(new RegExp(`(?<=^${metric}.*pattern=")[^"]*`, "gm")))].sort();
 
       assert.equal(labelsOf("paxlock_pattern_lease_too_short"), ["[hidden]", "job:*", "signup:*"]);
-      assert.equal(labelsOf("paxlock_pattern_events_total"), ["job:*"]);
+      assert.equal(labelsOf("paxlock_pattern_events_total"), ["job:*", "signup:*"]);
       assert.not.match(text, "example.com");
     });
   });

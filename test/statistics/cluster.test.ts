@@ -1,6 +1,7 @@
 /** The sum over a cluster, in virtual time. */
 import * as assert from "uvu/assert";
 import { OK } from "../../src/base/reply.ts";
+import type { LockReport } from "../../src/statistics/contended-lock.ts";
 import type { ClusterStatistics } from "../../src/statistics/report.ts";
 import type { TestNode } from "../replica/cluster-world.ts";
 import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
@@ -58,6 +59,36 @@ suite("statistics/cluster", (test) => {
     world.pass(2_000);
 
     assert.match(ask(world, follower, summary), "1 without []");
+  });
+
+  test("the leader judges a hold by the counts and the connections of other nodes", () => {
+    const world = ClusterWorld.ready({ groups: 1 });
+    const [former, leader] = [world.leader(0), world.follower(0)];
+    for (let id = 0; id < 30; id += 1) {
+      world.answered(former.write(0, setNx(`job:${id}`, "owner")));
+      world.answered(former.write(0, { kind: "delete", db: 0, keys: [`job:${id}`] }));
+    }
+    world.answered(former.write(0, setNx("job:1", "holder", 3_600_000)));
+    former.group(0).handOver(leader.id);
+    const report = (): LockReport | null => {
+      const answer = new Answer();
+      const done = (found: LockReport | null): void => answer.resolve(JSON.stringify(found));
+      former.core.lockStatistics.queryLock({ db: 0, key: "job:1" }, done);
+      return JSON.parse(world.answered(answer) as string) as LockReport | null;
+    };
+    for (let second = 0; second < 50; second += 1) {
+      world.pass(1_000);
+      world.answered(former.write(0, setNx("job:1", "poller")));
+    }
+    assert.is(world.leader(0), leader);
+    const warnings = leader.core.lockCollector?.contended.all().map(({ warning }) => warning);
+    assert.equal([warnings, report()?.holder?.closedAgoMs], [["stuck"], null]);
+
+    former.core.lockStatistics.watch.connectionOf = () => 20_000;
+    assert.is(report()?.holder?.closedAgoMs, 20_000);
+    // An agent has moved the connection.
+    leader.core.lockStatistics.watch.connectionOf = () => "open";
+    assert.is(report()?.holder?.closedAgoMs, null);
   });
 
   test("a node reports nothing of a database whose new tenant it does not know yet", () => {

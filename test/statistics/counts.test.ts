@@ -1,7 +1,7 @@
 /** What the statistics count for each kind of lock, and when they warn. */
 import * as assert from "uvu/assert";
 import { DATABASES } from "../../src/base/limits.ts";
-import { leaseWarning } from "../../src/statistics/lease-warning.ts";
+import { isLeaseTooShort, leaseWarning } from "../../src/statistics/lease-warning.ts";
 import { commandOf } from "../machine/locks/command-rig.ts";
 import { ending, renewing, SHARED, WAIT } from "../machine/locks/lock-rig.ts";
 import { newEngine } from "../script/script-fixture.ts";
@@ -145,6 +145,62 @@ suite("statistics/counts", (test) => {
     assert.is(rig.warning(), "late");
   });
 
+  test("a DEL is late if it comes from the connection whose lock has expired", () => {
+    const rig = new StatisticsRig(0);
+    const send = (client: string, line: string) => rig.from(client, commandOf(line));
+    for (let round = 0; round < 5; round += 1) {
+      send("slow", "set job:1 1 nx px 1000");
+      rig.after(1_001);
+      // In the later rounds, the DEL removes the lock of the next holder.
+      if (round > 0) send("next", "set job:1 1 nx px 1000");
+      send("slow", "del job:1");
+      if (round > 0) send("next", "del job:1");
+    }
+    send("crashed", "set job:2 1 nx px 1000");
+    rig.after(1_001);
+    send("restarted", "del job:2");
+
+    assert.equal([rig.row().recent.late, rig.row().examples?.late], [5, ["job:1"]]);
+  });
+
+  test("a cache that is filled with SET NX and sometimes deleted has no late DEL", () => {
+    const rig = new StatisticsRig(0);
+    for (let id = 0; id < 100; id += 1) rig.from("web", commandOf(`set job:${id} x nx px 1000`));
+    rig.after(1_001);
+    for (let id = 0; id < 20; id += 1) rig.from("web", commandOf(`del job:${id}`));
+
+    assert.is(rig.warning(), null);
+  });
+
+  test("a SET without a condition is no lock, unless a script or WATCH may have checked one", async () => {
+    const rig = await scripted();
+    rig.run("set code:1 a px 1000", "set code:2 b px 1000", "mset code:3 c");
+    rig.run("set code:1 d px 1000");
+    rig.after(900).run("del code:1 code:3");
+    rig.after(200).lua(`return redis.call("set", KEYS[1], "me", "px", 1000)`, ["job:1"]);
+    const keys = ["job:2"];
+    const watch = { kind: "command", db: 0, args: ["watch", ...keys], keys, write: false } as const;
+    const [version = ""] = rig.read(watch) as string[];
+    const watched = [{ db: 0, key: "job:2", version }];
+    rig.apply({ kind: "transaction", watched, operations: [commandOf("set job:2 me px 1000")] });
+
+    assert.equal([rowsOf(rig.collector).length, rig.counts()], [1, { grants: 2 }]);
+  });
+
+  test("a repeated request continues its wait", () => {
+    const rig = new StatisticsRig(0);
+    rig.acquire("job:1", "leader", { ttlMs: MINUTE_MS });
+    for (const [number, session] of ["a", "a", "b", "c"].entries()) {
+      const sequence = { id: "id", number: number + 1 };
+      rig.after(100).acquire("job:1", "standby", { ...WAIT, session, sequence });
+    }
+    assert.is(rig.row().recent.waits.count, 0);
+    rig.after(100).release("job:1", "leader");
+
+    const { waits } = rig.row().recent;
+    assert.equal([waits.count, waits.longestMs], [1, 400]);
+  });
+
   test("an expired owner that tries to acquire the lock again is not late", async () => {
     const rig = await scripted();
     const acquire = (owner: string) =>
@@ -162,7 +218,7 @@ suite("statistics/counts", (test) => {
     work(rig, 20, 100, "del KEY");
     rig.after(10 * MINUTE_MS);
     work(rig, 100, 1_001, null);
-    assert.is(rig.warning(), "expiring");
+    assert.equal([rig.warning(), isLeaseTooShort("expiring")], ["expiring", false]);
     work(rig, 80, 100, "del KEY");
 
     rig.after(6 * MINUTE_MS);

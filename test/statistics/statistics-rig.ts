@@ -9,10 +9,16 @@ import { encodeReport, sumOfReports } from "../../src/statistics/report.ts";
 import { COUNTS } from "../../src/statistics/tally.ts";
 import { CommandRig } from "../machine/locks/command-rig.ts";
 
-export function newCollector(nowMs = 0): LockCollector {
-  return new LockCollector(nowMs, (thrown) => {
+export function newCollector(nowMs = 0, configured: readonly string[] = []): LockCollector {
+  const rethrow = (thrown: unknown): never => {
     throw thrown;
-  });
+  };
+  return new LockCollector(nowMs, rethrow, configured);
+}
+
+/** Spells a number without digits, so that each name is a pattern of its own. */
+export function word(number: number): string {
+  return number.toString().replaceAll(/\d/g, (digit) => "ghijklmnop".charAt(Number(digit)));
 }
 
 export function rowsOf(collector: LockCollector, db = 0): PatternCounts[] {
@@ -23,9 +29,17 @@ export class StatisticsRig extends CommandRig {
   readonly collector = newCollector(this.nowMs);
 
   override apply(...operations: readonly Operation[]): Reply {
+    return this.#counted(() => super.apply(...operations));
+  }
+
+  override from(client: string, ...operations: readonly Operation[]): Reply {
+    return this.#counted(() => super.from(client, ...operations));
+  }
+
+  #counted(apply: () => Reply): Reply {
     this.machine.sampleLocksInto(this.collector.samples);
     this.collector.advanceTo(this.nowMs);
-    const reply = super.apply(...operations);
+    const reply = apply();
     this.collector.collect();
     return reply;
   }

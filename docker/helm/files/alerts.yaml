@@ -119,6 +119,21 @@ groups:
           summary: "{{ $labels.instance }} lags by one minute plus {{ $value }} log entries in group {{ $labels.group }}"
           action: "This node cannot take over promptly if another node fails. Check its CPU and network before you restart any other node."
 
+      - alert: PaxlockLockStuck
+        # The node reports a hold only after 45 seconds, so the rule needs no delay.
+        expr: max by (job, namespace, tenant, db, pattern) (paxlock_pattern_stuck) == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "A lock of {{ $labels.pattern }}{{ if $labels.tenant }} in tenant {{ $labels.tenant }}{{ end }} is stuck, and keeps other clients waiting"
+          action: "Run paxlock top, which names the lock and its holder. Make sure that the holder's work has stopped before you break the lock."
+
+      - alert: PaxlockLockHot
+        expr: max by (job, namespace, tenant, db, pattern) (paxlock_pattern_hot) == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "A lock of {{ $labels.pattern }}{{ if $labels.tenant }} in tenant {{ $labels.tenant }}{{ end }} is so busy that attempts keep failing"
+          action: "Run paxlock top, which names the lock. Shorten the work under it, or use more specific locks."
+
       - alert: PaxlockLeaseTooShort
         expr: max by (job, namespace, tenant, db, pattern) (paxlock_pattern_lease_too_short) == 1
         labels: { severity: warning }
@@ -127,13 +142,13 @@ groups:
           action: "Run paxlock top --hour. Raise the lease above the longest hold, or renew it while the work runs."
 
       - alert: PaxlockLongWaits
-        # One long wait, such as that of a new leader in an election, leaves the metric after six minutes.
+        # One long wait leaves the metric after six minutes.
         expr: max by (job, namespace, tenant, db, pattern) (paxlock_pattern_wait_p99_seconds) > 30
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: "Requests for {{ $labels.pattern }}{{ if $labels.tenant }} in tenant {{ $labels.tenant }}{{ end }} wait for up to {{ $value | humanizeDuration }}"
-          action: "Run paxlock locks --queued to find the holders. Shorten their work, or use more specific locks."
+          action: "Run paxlock top to find the locks and their holders. Shorten their work, or use more specific locks."
 
       - alert: PaxlockWaitsTimeOut
         expr: max by (job, namespace, tenant, db, pattern) (paxlock_pattern_timed_out_ratio) > 0.05
@@ -141,7 +156,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value | humanizePercentage }} of the requests for {{ $labels.pattern }}{{ if $labels.tenant }} in tenant {{ $labels.tenant }}{{ end }} time out in the queue"
-          action: "Run paxlock locks --queued to find the holders. If standby workers are meant to time out, silence this pattern."
+          action: "Run paxlock top to find the locks and their holders. Shorten their work, or raise the timeout."
 
       - alert: PaxlockDeadlocks
         expr: sum by (job, namespace) (increase(paxlock_deadlocks_total[10m])) > 0

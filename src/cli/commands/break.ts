@@ -6,7 +6,7 @@ export const BREAK_COMMAND = {
   name: "break",
   summary: "Releases a lock by force, after confirmation: paxlock break nightly.",
   does: "releases a lock by force.",
-  usage: "paxlock break [--reason text] [--yes] KEY",
+  usage: "paxlock break [--token token] [--reason text] [--yes] KEY",
   paragraphs: [
     "The lock passes to the next waiter. The former holder may not notice until its next renewal, and can keep working until then. Only a resource that rejects old fencing tokens is protected from such a holder. To ask the holder to release the lock instead, use LOCK.REVOKE.",
     WHERE,
@@ -16,6 +16,12 @@ export const BREAK_COMMAND = {
   options: [
     ...ADDRESS_OPTIONS,
     TENANT_OPTION,
+    {
+      name: "token",
+      placeholder: "token",
+      meaning: "Breaks only the hold with this fencing token, and never a later one.",
+      default: "all present holders",
+    },
     {
       name: "reason",
       placeholder: "text",

@@ -8,7 +8,7 @@ export const INFO_COMMAND = {
   does: "shows the details of one lock.",
   usage: "paxlock info [--json] KEY",
   paragraphs: [
-    "Prints the lock's holders with their token, lease, address, session and data. It also prints the first twenty waiters, any recent revoke or break, and the lock's options.",
+    "Prints the lock's holders with their token, lease, address, session and data. It also prints the first twenty waiters, the refused attempts, whether the holder's connection has closed, any recent revoke or break, and the lock's options.",
     WHERE,
     "Exit codes: 0 success, even if the lock is free; 1 the server returned an error; 2 invalid option; 69 no node replied or had a majority.",
   ],

@@ -8,11 +8,11 @@ export const TOP_SORTS = ["grants", "refused", "wait", "hold", "expired", "late"
 
 export const TOP_COMMAND = {
   name: "top",
-  summary: "Shows contention, hold times and leases that are too short, by name pattern.",
+  summary: "Shows stuck locks, contention, hold times and leases that are too short.",
   does: "shows lock statistics by name pattern.",
   usage: "paxlock top [--hour] [--sort column] [--limit number] [--once | --json]",
   paragraphs: [
-    "Prints one row for each pattern, such as order:*, and a warning for each lease that is too short. The column refused counts attempts on a busy lock, and late counts owners that tried to release or renew after their lease had expired. On a terminal, the table is updated until you press Ctrl-C.",
+    "Prints one row for each pattern, such as order:*, and the most contended locks. It warns about stuck and hot locks, and about leases that are too short. The column refused counts attempts on a busy lock, and late counts owners that tried to release or renew after their lease had expired. On a terminal, the table is updated until you press Ctrl-C.",
     WHERE,
     "Exit codes: 0 success, even with warnings; 1 the server returned an error; 2 invalid option; 69 no node replied.",
   ],

@@ -21,14 +21,19 @@ export async function breakLock(argv: readonly string[]): Promise<void> {
   const split = splitOptions(argv, BREAK_COMMAND);
   const [key = ""] = split.operands;
   const asks = !split.own.has("yes");
+  const token = split.own.get("token");
+  if (token !== undefined && !/^[1-9]\d{0,18}$/.test(token))
+    throw new UsageError("--token must be a fencing token, as paxlock info prints it");
   await withClient(split, "paxlock-break", async (client, namespaces) => {
     if (asks && !process.stdin.isTTY) {
       throw new UsageError(
         "cannot ask for confirmation without a terminal; add --yes to break the lock",
       );
     }
-    const lock = asks ? await fetchLock(client, key) : null;
-    const [target = null, ...others] = asks ? targetsOf(lock) : await presentTargets(client, key);
+    const lock = asks ? withHolder(await fetchLock(client, key), token) : null;
+    const holds = async () => (asks ? targetsOf(lock) : presentTargets(client, key));
+    const [target = null, ...others] =
+      token === undefined ? await holds() : [{ token: BigInt(token) }];
     const coverage = await searchKey(namespaces, key);
     process.stderr.write(notesText(coverage));
     const name = quote(key) + coverage.where;
@@ -45,6 +50,13 @@ export async function breakLock(argv: readonly string[]): Promise<void> {
     else if (target?.token === undefined) complain(`nobody holds ${name}`, EXIT.failed);
     else complain(`${name} was not broken, because its holder has changed`, EXIT.failed);
   });
+}
+
+/** Keeps only the holder with this token, if one is given. Returns null if it has gone. */
+function withHolder(lock: ShownLock | null, token: string | undefined): ShownLock | null {
+  if (lock === null || token === undefined) return lock;
+  const found = lock.holders.filter((holder) => String(holder.token) === token);
+  return found.length === 0 ? null : { ...lock, holders: found };
 }
 
 /** Names the holders, oldest first, so that the break cannot hit a later one. */

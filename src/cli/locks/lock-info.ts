@@ -1,6 +1,7 @@
 /** `paxlock info KEY`: shows the details of one lock. */
 import type { Client } from "../../client/client.ts";
 import { withClient } from "../connection/lock-client.ts";
+import { contentionNotes } from "./contention-text.ts";
 import { infoText, lockJson, type ShownLock } from "./locks-text.ts";
 import { notesText, searchKey } from "./other-namespaces.ts";
 import { INFO_COMMAND } from "../commands/info.ts";
@@ -16,7 +17,12 @@ export async function info(argv: readonly string[]): Promise<void> {
     const lock = await fetchLock(client, key);
     const coverage = await searchKey(namespaces, key);
     const isJson = split.own.has("json");
-    process.stdout.write(isJson ? lockJson(lock) : infoText(key, lock, coverage.where));
+    const contention = await namespaces.contention(key);
+    process.stdout.write(
+      isJson
+        ? lockJson(lock && { ...lock, ...(contention && { contention }) })
+        : infoText(key, lock, coverage.where) + contentionNotes(contention, namespaces.selected),
+    );
     (isJson ? process.stderr : process.stdout).write(notesText(coverage));
   });
 }

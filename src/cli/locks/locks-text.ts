@@ -1,4 +1,8 @@
 /** The output of `paxlock locks` and `paxlock info`: holders and waiters, as tables or as JSON. */
+import {
+  clientText as plainClientText,
+  type ContendedLockStats,
+} from "../../admin/contended-lock.ts";
 import { formatDuration } from "../../base/format-duration.ts";
 import type {
   LockHolder,
@@ -15,6 +19,7 @@ export interface ShownLock extends LockInfo {
   /** Set in a list, which can cover several databases. */
   readonly db?: number;
   readonly queue: readonly LockWaiter[];
+  readonly contention?: ContendedLockStats;
 }
 
 /** Tables truncate user-supplied text to this length. */
@@ -97,7 +102,7 @@ export function infoText(key: string, lock: ShownLock | null, where = ""): strin
     const head = ["waiter", "mode", "priority", "for", "left", "client", "ticket", "data"];
     lines.push("", ...table(head, queue.map(waiterCells)));
     if (queue.length < waiters) lines.push(`  and ${waiters - queue.length} more`);
-  } else lines.push("", "No waiters.");
+  } else lines.push("", "No queued requests.");
   if (revoke !== null) lines.push("", interventionText("It was revoked", revoke));
   if (lastBreak !== null) lines.push("", interventionText("It was broken", lastBreak));
   const options = optionTexts(lock.options);
@@ -191,18 +196,13 @@ function optionTexts({ limit, policy, maxTtlMs, delayMs, maxWaiters }: LockOptio
   ];
 }
 
-/** Formats a client as `10.0.0.7:51234 (billing-1, user alice)`, without the default user. Empty if it is unknown. */
-function clientText({
-  address,
-  clientName,
-  user,
-}: Pick<LockHolder, "address" | "clientName" | "user">): string {
-  if (address === "") return "";
-  const names = [
-    ...(clientName === "" ? [] : [shown(clientName)]),
-    ...(user === "" || user === "default" ? [] : [`user ${shown(user)}`]),
-  ];
-  return names.length === 0 ? shown(address) : `${shown(address)} (${names.join(", ")})`;
+function clientText(client: Pick<LockHolder, "address" | "clientName" | "user">): string {
+  const { address, clientName, user } = client;
+  return plainClientText({
+    address: address && shown(address),
+    clientName: clientName && shown(clientName),
+    user: user && shown(user),
+  });
 }
 
 function interventionText(what: string, intervention: LockIntervention): string {

@@ -1,7 +1,8 @@
 /** Lists a cluster's namespaces, which are its numbered databases and its tenants, and opens a client for each. */
+import { CONTENDED_LOCK, type ContendedLockStats } from "../../admin/contended-lock.ts";
 import { Client } from "../../client/client.ts";
 import { Dialer } from "../../client/connections/dialer.ts";
-import { ClientClosedError, RefusedError } from "../../client/errors.ts";
+import { ClientClosedError, PaxlockError, RefusedError } from "../../client/errors.ts";
 import { clientSettings, type ClientOptions } from "../../client/options.ts";
 import { NODE_PLATFORM, type Platform } from "../../client/platform.ts";
 import { Requester } from "../../client/requests/requester.ts";
@@ -60,6 +61,19 @@ export class Namespaces {
         thrown.message.includes(notForTenants("tenant|list").text)
       )
         return null;
+      throw thrown;
+    }
+  }
+
+  /** Returns the contention of a lock in the selected namespace, or null if the cluster cannot report it to this user. */
+  async contention(key: string): Promise<ContendedLockStats | null> {
+    const prefix = typeof this.selected === "string" ? ["TENANT", "CALL", this.selected] : [];
+    try {
+      const command = [...prefix, "LOCK.STATS", "KEY", key];
+      const { reply } = await this.#requester.send("listing", command, { keys: [key] });
+      return CONTENDED_LOCK.decode(reply) ?? null;
+    } catch (thrown) {
+      if (thrown instanceof PaxlockError) return null;
       throw thrown;
     }
   }

@@ -1,9 +1,14 @@
 /** The output of `paxlock top`. */
+import type { ContendedLockStats } from "../../admin/contended-lock.ts";
+import { clientText } from "../../admin/contended-lock.ts";
 import type { LockStats, PatternStats } from "../../admin/lock-stats.ts";
 import { leaseAdvice, missingNodesWarning } from "../../admin/lock-stats.ts";
 import { formatDuration } from "../../base/format-duration.ts";
+import { worstFirst } from "../../statistics/contended-lock.ts";
 import { table } from "../output/columns.ts";
 import type { TOP_SORTS } from "../commands/top.ts";
+import { warningLines } from "./contention-text.ts";
+import type { Namespace } from "./namespaces.ts";
 
 type Sort = (typeof TOP_SORTS)[number];
 
@@ -13,6 +18,9 @@ interface Column {
   /** Hides the column if all its cells are empty or 0, so that the table usually fits a terminal. */
   readonly isOptional?: true;
 }
+
+/** Each takes several lines. The table lists further ones. */
+const WARNED_LOCKS_MAX = 5;
 
 const SORT_FIELDS = {
   grants: "grants",
@@ -66,14 +74,28 @@ export function sorted(rows: readonly PatternStats[], sort?: Sort): readonly Pat
 /** The warnings come first, because a terminal cuts off the end. */
 export function topText(
   stats: LockStats,
-  { isHour, sort, limit }: { isHour: boolean; sort: Sort | undefined; limit: number },
+  options: { isHour: boolean; tenant: string | undefined; sort: Sort | undefined; limit: number },
 ): string {
   const { patterns } = stats;
+  const { isHour, sort, limit } = options;
+  const locks = patterns
+    .flatMap((row) => row.locks.map((lock) => ({ ...lock, row })))
+    .sort(worstFirst);
+  // A tenant's own user may not name its tenant.
+  const namespaceOf = ({ tenant, db }: PatternStats): Namespace =>
+    options.tenant ?? (stats.tenant === null ? (tenant ?? db) : 0);
   const rows = sorted(patterns, sort).slice(0, limit);
   const columns = COLUMNS.filter(
     ({ cell, isOptional }) => !isOptional || rows.some((row) => Boolean(cell(row))),
   );
-  const warnings = [missingNodesWarning(stats), ...patterns.slice(0, limit).map(warningOf)]
+  const warned = locks.filter(({ warning }) => warning !== null).slice(0, WARNED_LOCKS_MAX);
+  const warnings = [
+    missingNodesWarning(stats),
+    ...warned.map((lock) =>
+      warningLines(lock, lock.key + placeOf(lock.row), namespaceOf(lock.row)).join("\n  "),
+    ),
+    ...patterns.slice(0, limit).map(warningOf),
+  ]
     .filter((warning) => warning !== null)
     .map((warning) => `! ${warning}`);
   const period = `in the last ${isHour ? "hour" : "5 minutes"}`;
@@ -88,13 +110,35 @@ export function topText(
       rows.map((row) => columns.map(({ cell }) => String(cell(row)))),
     ),
     ...(more === 0 ? [] : [`${more} more; raise --limit to see them.`]),
+    ...(locks.length === 0
+      ? []
+      : ["", "Most contended locks:", ...lockTable(locks.slice(0, limit))]),
     "",
   ].join("\n");
 }
 
+function lockTable(locks: readonly (ContendedLockStats & { row: PatternStats })[]): string[] {
+  return table(
+    ["key", "refused in hold", "last minute", "waiters", "held for", "holder"],
+    locks.map(({ key, row, refused, refusedLastMinute, waiters, holder }) => {
+      const closedAgoMs = holder?.closedAgoMs ?? null;
+      const closed = closedAgoMs === null ? "" : `, closed ${time(closedAgoMs)} ago`;
+      return [
+        key + placeOf(row),
+        ...[refused, refusedLastMinute, waiters].map(String),
+        time(holder?.heldMs ?? null),
+        holder === null ? "-" : clientText(holder) + closed,
+      ];
+    }),
+  );
+}
+
+function placeOf({ tenant, db }: PatternStats): string {
+  return tenant !== null ? ` of tenant ${tenant}` : db === 0 ? "" : ` in database ${db}`;
+}
+
 function warningOf(row: PatternStats): string | null {
   const advice = leaseAdvice(row);
-  const { tenant, db } = row;
-  const place = tenant !== null ? ` of tenant ${tenant}` : db === 0 ? "" : ` in database ${db}`;
-  return advice === null ? null : `${nameOf(row)}${place}: ${advice}`;
+  const latest = row.examples.length === 0 ? "" : `\n  Latest: ${row.examples.join(", ")}`;
+  return advice === null ? null : `${nameOf(row)}${placeOf(row)}: ${advice}${latest}`;
 }

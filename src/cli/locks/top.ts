@@ -86,6 +86,12 @@ async function fetchStats(cluster: ClusterClient, query: Query): Promise<LockSta
   const patterns = stats.patterns.map(({ pattern, ...row }) => ({
     pattern: pattern === null ? null : escapedText(pattern),
     ...row,
+    examples: row.examples.map(escapedText),
+    locks: row.locks.map(({ key, holder, ...lock }) => ({
+      key: escapedText(key),
+      ...lock,
+      holder: holder && { ...holder, user: escapedText(holder.user) },
+    })),
   }));
   return { ...stats, patterns };
 }

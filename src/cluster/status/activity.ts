@@ -2,10 +2,10 @@
  * Measures this node's activity for the charts of the dashboard. The counters travel in the periodic report to the peers,
  * so every node can chart the whole cluster. They are totals, so a lost report loses no counts.
  */
-import { addIncrease, noDurations } from "../../base/duration-counts.ts";
 import type { Millis, NodeId } from "../../base/ids.ts";
 import { AcquireTimer } from "../../router/acquire-timer.ts";
 import type { NodeContext } from "../../router/node-context.ts";
+import type { LockCollector } from "../../statistics/collector.ts";
 
 export interface ErrorRate {
   readonly code: string;
@@ -32,10 +32,14 @@ export interface NodeActivity extends ClientCounts {
   readonly atMs: Millis;
   readonly stateBytes: number;
   readonly acquireTimes: readonly number[];
+  /** The counts of `Durations`. The previous release does not report them. */
+  readonly waits?: readonly number[];
+  /** Always empty. The previous release expects this field. */
   readonly waitTimes: readonly number[];
 }
 
-type Context = Pick<NodeContext, "self" | "boot" | "clock" | "members" | "groups" | "reports"> & {
+type Context = Pick<NodeContext, "self" | "boot" | "clock" | "members" | "reports"> & {
+  readonly lockCollector: Pick<LockCollector, "waits"> | null;
   readonly stateBytes: number;
 };
 
@@ -44,9 +48,6 @@ export class ActivityMeter {
   /** Null until the node serves clients. */
   clientCounts: (() => ClientCounts) | null = null;
   readonly #context: Context;
-  readonly #waitTimes = noDurations();
-  /** The previous reading of each replica's wait times. */
-  readonly #readings = new WeakMap<readonly number[], readonly number[]>();
 
   constructor(context: Context) {
     this.#context = context;
@@ -59,23 +60,16 @@ export class ActivityMeter {
 
   /** Returns this node's encoded activity, or an empty string if it serves no clients yet. */
   report(): string {
-    const { boot, clock, groups, stateBytes } = this.#context;
+    const { boot, clock, lockCollector, stateBytes } = this.#context;
     if (this.clientCounts === null) return "";
-    for (const { hosted } of groups) {
-      if (hosted === null) continue;
-      const { waitTimes, leads } = hosted;
-      // Every replica counts every wait, so only the leader reports it.
-      if (leads)
-        addIncrease(this.#waitTimes, this.#readings.get(waitTimes) ?? waitTimes, waitTimes);
-      this.#readings.set(waitTimes, [...waitTimes]);
-    }
     return JSON.stringify({
       ...this.clientCounts(),
       boot,
       atMs: Math.round(clock.monotonicMs()),
       stateBytes,
       acquireTimes: this.timer.times,
-      waitTimes: this.#waitTimes,
+      waits: lockCollector?.waits.counts ?? [],
+      waitTimes: [],
     } satisfies NodeActivity);
   }
 

@@ -10,6 +10,8 @@ import { WarningThrottle } from "../../base/scheduling/warning-throttle.ts";
 import { databaseOf } from "../../machine/access/tenants.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import { LockCollector } from "../../statistics/collector.ts";
+import type { LockReport } from "../../statistics/contended-lock.ts";
+import type { LockName } from "../../statistics/contended-locks.ts";
 import type {
   LockStatisticsPort,
   PatternCounts,
@@ -19,6 +21,7 @@ import { encodeReport, sumOfReports } from "../../statistics/report.ts";
 import type { AskNode } from "../admin-request.ts";
 import type { Task } from "../task.ts";
 import { all, run, sleep } from "../task.ts";
+import { LockWatch } from "./lock-watch.ts";
 
 /** Its arguments are a node and a list of databases, each as `NUMBER:TENANT-ID`. */
 export const NODE_LOCK_STATISTICS = "paxos.node-lock-statistics";
@@ -30,6 +33,7 @@ type Context = NodeContext & { readonly options: { readonly onAnswered: () => vo
 
 export class LockStatisticsSurvey implements LockStatisticsPort {
   readonly collector: LockCollector | null;
+  readonly watch: LockWatch;
   readonly #context: Context;
   readonly #ask: AskNode;
   readonly #warnings = new WarningThrottle();
@@ -38,9 +42,15 @@ export class LockStatisticsSurvey implements LockStatisticsPort {
   /** The ID of the tenant of each database. */
   #tenants = new Map<number, string | undefined>();
 
-  constructor(context: Context, ask: AskNode, { isOn }: { readonly isOn: boolean }) {
+  constructor(
+    context: Context,
+    ask: AskNode,
+    { isOn, patterns }: { readonly isOn: boolean; readonly patterns: readonly string[] },
+  ) {
     const nowMs = context.clock.monotonicMs();
-    this.collector = isOn ? new LockCollector(nowMs, (thrown) => this.#warn(thrown)) : null;
+    const onError = (thrown: unknown): void => this.#warn(thrown);
+    this.collector = isOn ? new LockCollector(nowMs, onError, patterns) : null;
+    this.watch = new LockWatch(context, ask, this.collector);
     this.#context = context;
     this.#ask = ask;
   }
@@ -55,6 +65,10 @@ export class LockStatisticsSurvey implements LockStatisticsPort {
   query(query: StatisticsQuery): void {
     this.#queries.push(query);
     if (!this.#isRunning) run(this.#answerQueries());
+  }
+
+  queryLock(name: LockName, done: (lock: LockReport | null) => void): void {
+    run(this.#answerLockQuery(name, done));
   }
 
   /** Returns this node's part of a survey, or nil if it collects no statistics. */
@@ -80,6 +94,11 @@ export class LockStatisticsSurvey implements LockStatisticsPort {
     for (const db of [...this.#tenants.keys(), ...tenants.keys()])
       if (tenants.get(db) !== this.#tenants.get(db)) this.collector?.forget(db);
     this.#tenants = tenants;
+  }
+
+  *#answerLockQuery(name: LockName, done: (lock: LockReport | null) => void): Task {
+    done(yield* this.watch.fetch(name));
+    this.#context.options.onAnswered();
   }
 
   *#answerQueries(): Task {

@@ -85,7 +85,8 @@ export const LOGS_OPTIONS = [
     ...YES_OR_NO,
     default: true,
     meaning: "Collects lock statistics by name pattern for the groups that this node leads.",
-    danger: "With no, nothing reports leases that are too short. Use the same value on all nodes.",
+    danger:
+      "With no, nothing reports stuck locks, short leases, or wait and hold times. Use the same value on all nodes.",
   },
   {
     name: "metrics-patterns",
@@ -95,10 +96,10 @@ export const LOGS_OPTIONS = [
     placeholder: "patterns",
     default: "",
     meaning:
-      "Name patterns that the metrics may use as labels for a user that cannot read their keys. The label is the listed pattern, never a lock's name.",
+      "Glob patterns by which the lock statistics group names; the first match applies. The metrics show them as labels even to a user that cannot read their keys.",
     zero: "empty: such a user sees [hidden]",
     danger:
-      "Everyone who can read the metrics sees these patterns. Each node labels only with its own list.",
+      "Everyone who can read the metrics sees these patterns. Use the same list on all nodes.",
   },
   {
     name: "otlp-endpoint",

@@ -2,6 +2,7 @@
 import type { Millis } from "../../base/ids.ts";
 import type { DenialKind, LockEventKind } from "../events.ts";
 import type { Database } from "../keyspace/database.ts";
+import type { Item } from "../keyspace/item.ts";
 import { isLock, lockOf } from "./lock-facts.ts";
 import type { Waiter } from "./lock-records.ts";
 import { Place } from "./lock-records.ts";
@@ -9,6 +10,8 @@ import type { LockSamples, SampleKind } from "./lock-samples.ts";
 
 interface Host {
   readonly nowMs: Millis;
+  readonly client: string;
+  readonly inScript: boolean;
   databaseIfInUse(db: number): Database | null;
 }
 
@@ -25,6 +28,8 @@ const WRITE_SUFFIX = ":write";
 
 export class LockSampler {
   readonly samples: LockSamples;
+  /** True during a command of a transaction with WATCH. */
+  isWatched = false;
   readonly #host: Host;
 
   constructor(host: Host, samples: LockSamples) {
@@ -36,7 +41,7 @@ export class LockSampler {
   hold(
     kind: LockEventKind,
     { db, key }: Key,
-    hold: { readonly sinceMs: Millis },
+    hold: { readonly sinceMs: Millis; readonly client?: string },
     deadlineMs: Millis,
     owner: string,
   ): void {
@@ -44,7 +49,29 @@ export class LockSampler {
     const sample = this.samples.add(kind as SampleKind, db, key);
     sample.elapsedMs = this.#host.nowMs - hold.sinceMs;
     sample.spanMs = deadlineMs === 0 ? 0 : deadlineMs - hold.sinceMs;
-    if (kind === "expired") sample.owner = owner;
+    if (kind !== "expired") return;
+    sample.owner = owner;
+    sample.client = hold.client ?? "";
+  }
+
+  refused({ db, key }: Key, owner: string): void {
+    const isHolder = this.#host.databaseIfInUse(db)?.get(key)?.value === owner;
+    this.samples.add("refused", db, key).owner = isHolder ? "" : owner;
+  }
+
+  /** Call this after a SET without a condition. A script or WATCH may have checked one instead. */
+  written(lengthBefore: number): void {
+    const { samples } = this;
+    if (this.#host.inScript || this.isWatched || samples.length === lengthBefore) return;
+    const last = samples.at(samples.length - 1);
+    if (last.kind === "acquired") last.kind = "written";
+  }
+
+  /** Call this before a DEL removes `item`. A script names its owner instead, see {@link scriptEnded}. */
+  deleting(db: number, key: string, item: Item | null): void {
+    const { client, inScript } = this.#host;
+    if (inScript || client === "" || item?.client === client || item?.client === "") return;
+    this.samples.add(item === null ? "deleted-absent" : "deleted-foreign", db, key).client = client;
   }
 
   waited({ db, key }: Key, { arrivedMs }: Waiter): void {
@@ -54,6 +81,9 @@ export class LockSampler {
   /** A polling client's place also ends when it has only tried once, so that is no failed wait. */
   denied(kind: DenialKind, lock: Key, waiter: Waiter): void {
     if (waiter instanceof Place) return;
+    const isSamePlace = (one: Waiter): boolean => one !== waiter && one.place === waiter.place;
+    // The wait goes on if the owner has repeated its request.
+    if (kind === "cancelled" && waiter.lock.queue?.of(waiter.owner).some(isSamePlace)) return;
     if (kind !== "cancelled")
       this.samples.add(kind === "rejected" ? "refused" : kind, lock.db, lock.key);
     this.waited(lock, waiter);

@@ -6,12 +6,17 @@ import type { Millis } from "../../base/ids.ts";
 import { LOCK_SAMPLES_MAX } from "../../base/limits.ts";
 
 /**
+ * - `written`: a SET without a condition has created or replaced a key, which is therefore no lock.
+ * - `deleted-absent`, `deleted-foreign`: a DEL has found no key, or the lock of another client.
  * - `shortened`: a write has moved the end of a lease forward.
  * - `missed`: a request that may be a release or a renewal has named an owner that does not hold the lock.
  * - `waited`: a request has left the queue, with or without a grant.
  */
 export type SampleKind =
   | "acquired"
+  | "written"
+  | "deleted-absent"
+  | "deleted-foreign"
   | "renewed"
   | "shortened"
   | "released"
@@ -28,8 +33,10 @@ export class LockSample {
   kind: SampleKind = "acquired";
   db = 0;
   key = "";
-  /** Set only for `expired` and `missed`. */
+  /** Set only for `expired`, `missed` and `refused`. Empty if the refused value is also that of the holder. */
   owner = "";
+  /** The holder's client for `expired`, and the sender of a DEL. */
+  client = "";
   /** The age of the hold, or the length of the wait. */
   elapsedMs: Millis = 0;
   /** The time from the grant to the end of the present lease, or 0 without a lease. */
@@ -73,6 +80,7 @@ export class LockSamples {
       const sample = this.at(index);
       sample.key = "";
       sample.owner = "";
+      sample.client = "";
     }
     this.length = length;
   }

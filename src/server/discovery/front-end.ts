@@ -13,6 +13,8 @@ export function registerFrontEnd(
   server.areUsersQuarantined = () => core.checks.isAlert && core.checks.quarantined.includes(0);
   server.mayBeRemoved = () => core.membership !== "member" || core.group(0).summary.leaderless;
   server.serveAgents(core);
+  core.lockStatistics.watch.connectionOf = (address) =>
+    server.addresses.stateOf(address, core.clock.monotonicMs());
   core.clients.start({
     isReady: () => isReady(port),
     evacuate: (isStopping) => {

@@ -1,0 +1,139 @@
+/** Which locks are reported as stuck or hot, in virtual time. */
+// runner: slow
+import * as assert from "uvu/assert";
+import { DATABASE_CONTENDED_LOCKS_MAX, DATABASES } from "../../src/base/limits.ts";
+import { encodeReport } from "../../src/statistics/report.ts";
+import { commandOf } from "../machine/locks/command-rig.ts";
+import { SHARED } from "../machine/locks/lock-rig.ts";
+import { suite } from "../support/suite.ts";
+import { INCIDENTS, job, MINUTE_MS, repeat, STUCK_KEY, Traffic, warmedUp } from "./traffic.ts";
+
+const STUCK = [`${STUCK_KEY} stuck`];
+const HOUR = { ttlMs: 60 * MINUTE_MS, waitMs: 60 * MINUTE_MS };
+
+suite("statistics/stuck", (test) => {
+  test("a crashed holder is named with its token and its closed connection, and never with its value", () => {
+    const traffic = warmedUp();
+    const { address } = INCIDENTS.crashed(traffic);
+    assert.equal(traffic.pass(40_000).warnings, []);
+    const [lock] = traffic.pass(20_000).locks;
+
+    assert.equal(traffic.warnings, STUCK);
+    assert.equal(lock?.holder, {
+      token: String(traffic.rig.token(STUCK_KEY)),
+      client: address,
+      heldMs: MINUTE_MS,
+      remainingMs: 119 * MINUTE_MS,
+      closedAgoMs: MINUTE_MS,
+    });
+    assert.is(lock?.refused, 900);
+    assert.not.match(encodeReport(traffic.rig.collector, [0]), /secret|owner-/);
+  });
+
+  test("the first hold of a pattern is stuck if its connection has closed, and otherwise may be an election", () => {
+    const [crashed, hung] = [new Traffic(), new Traffic()];
+    INCIDENTS.crashed(crashed);
+    INCIDENTS.hung(hung);
+
+    assert.equal(
+      [crashed.pass(MINUTE_MS).warnings, hung.pass(5 * MINUTE_MS).warnings],
+      [STUCK, []],
+    );
+  });
+
+  test("a holder that renews after its connection has closed is not reported as closed", () => {
+    const traffic = warmedUp();
+    INCIDENTS.hung(traffic).close();
+
+    assert.is(traffic.pass(MINUTE_MS).locks[0]?.holder?.closedAgoMs, null);
+  });
+
+  test("a hung holder stays stuck after the pattern's counts have ended", () => {
+    const traffic = warmedUp();
+    INCIDENTS.hung(traffic);
+
+    assert.equal(traffic.pass(MINUTE_MS).warnings, STUCK);
+    assert.equal(traffic.pass(80 * MINUTE_MS).warnings, STUCK);
+  });
+
+  test("a break ends the warning, and does not hide the next incident", () => {
+    const traffic = warmedUp();
+    INCIDENTS.crashed(traffic);
+    traffic.pass(10 * MINUTE_MS).rig.run(`lock.break ${STUCK_KEY}`);
+    assert.equal(traffic.pass(5_000).warnings, []);
+    INCIDENTS.hung(traffic);
+
+    assert.equal(traffic.pass(MINUTE_MS).warnings, STUCK);
+  });
+
+  test("a long hold for which nobody waits is not stuck", () => {
+    const traffic = warmedUp();
+    for (const owner of ["a", "b", "c", "d"]) traffic.rig.run(`set ${STUCK_KEY} ${owner} nx`);
+
+    assert.equal(traffic.pass(2 * MINUTE_MS).warnings, []);
+  });
+
+  test("a queue that never advances is stuck", () => {
+    const traffic = warmedUp();
+    for (const owner of ["hung", "next"]) traffic.rig.acquire(STUCK_KEY, owner, HOUR);
+
+    assert.equal(traffic.pass(MINUTE_MS).warnings, STUCK);
+    assert.is(traffic.locks[0]?.waiters, 1);
+  });
+
+  test("a reader that keeps a writer out is stuck while other readers come and go", () => {
+    const traffic = warmedUp();
+    const { rig } = traffic;
+    rig.acquire(STUCK_KEY, "hung", { ...HOUR, ...SHARED });
+    const token = String(rig.token(STUCK_KEY));
+    for (let second = 0; second < 60; second += 1) {
+      rig.acquire(STUCK_KEY, "reader", SHARED);
+      rig.acquire(STUCK_KEY, "writer");
+      traffic.pass(500).rig.release(STUCK_KEY, "reader");
+      traffic.pass(500);
+    }
+
+    assert.equal([traffic.warnings, traffic.locks[0]?.holder?.token], [STUCK, token]);
+  });
+
+  test("a lock of Redlock votes is stuck, and each attempt counts once", () => {
+    const traffic = warmedUp();
+    for (let attempt = 0; attempt <= 60; attempt += 1) {
+      const line = `set ${STUCK_KEY} owner-${attempt} nx px 600000`;
+      for (const port of [0, 1, 2]) traffic.rig.apply(commandOf(line, DATABASES + port));
+      traffic.pass(1_000);
+    }
+
+    assert.equal([traffic.warnings, traffic.locks[0]?.refused], [STUCK, 60]);
+  });
+
+  test("a stuck lock is found among a flood of duplicates", () => {
+    const traffic = warmedUp();
+    INCIDENTS.crashed(traffic);
+    for (let step = 0; step < 1_200; step += 1) {
+      for (let id = 0; id < 50; id += 1)
+        traffic.rig.run(...["a", "b"].map((value) => `set event:${step}-${id} ${value} nx`));
+      assert.ok(traffic.rig.collector.contended.all().length <= DATABASE_CONTENDED_LOCKS_MAX);
+      traffic.pass(50);
+    }
+
+    assert.equal(traffic.warnings, STUCK);
+  });
+
+  test("a saturated lock is hot, and one that is mostly free is not", () => {
+    const [hot, calm] = [warmedUp(), warmedUp()];
+    const { address } = INCIDENTS.hot(hot);
+    for (const client of [calm.connect(), calm.connect()]) {
+      calm.start(
+        repeat(Infinity, function* () {
+          yield* job(client, STUCK_KEY);
+          yield 1_000;
+        }),
+      );
+    }
+
+    assert.equal(hot.pass(MINUTE_MS).warnings, [`${STUCK_KEY} hot`]);
+    assert.is(hot.locks[0]?.holder?.client, address);
+    assert.equal(calm.pass(2 * MINUTE_MS).warnings, []);
+  });
+});
