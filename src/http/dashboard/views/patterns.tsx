@@ -2,16 +2,19 @@
 import type { VNode } from "preact";
 import type { LockStats, PatternStats } from "../../../admin/lock-stats.ts";
 import { leaseAdvice, missingNodesWarning } from "../../../admin/lock-stats.ts";
+import { isLeaseTooShort } from "../../../statistics/lease-warning.ts";
 import { get } from "../api.ts";
 import type { Context } from "../context.ts";
 import { brief, count, duration, sentence } from "../model/format.ts";
 import { Card } from "../parts/card.tsx";
+import { ContendedLocks, KeyLink, LockWarnings, PlaceBadges } from "../parts/contended-locks.tsx";
 import { paged } from "../parts/pager.tsx";
+import { PatternLocks } from "../parts/pattern-locks.tsx";
 import { SearchField } from "../parts/search-field.tsx";
 import { Segments } from "../parts/segments.tsx";
 import { Table, type Column, type Order } from "../parts/table.tsx";
 import { SLOW_MS, usePoll, type Polled } from "../poll.ts";
-import { changeParams, href, lockHref } from "../route.ts";
+import { changeParams, href } from "../route.ts";
 
 type Props = { readonly context: Context };
 
@@ -62,8 +65,16 @@ const idOf = ({ tenant, db, pattern }: PatternStats): string =>
 
 export function PatternsPage({ context }: Props): VNode {
   const { tenant, params } = context;
-  const { range, sort = "", search = "" } = params;
+  const { range, sort = "", search = "", pattern: selected, db = "0" } = params;
   const stats = useStats(context, range === "1h");
+  const isHere = (row: PatternStats): boolean =>
+    String(row.db) === db && (tenant !== "" || row.tenant === stats.data?.tenant);
+  const isShown = (row: PatternStats): boolean =>
+    selected === undefined
+      ? (row.pattern ?? "").includes(search)
+      : row.pattern === selected && isHere(row);
+  const here = stats.data?.patterns.filter(isHere) ?? [];
+  const one = selected === undefined ? undefined : here.find(isShown);
   const order: Order = {
     by: sort.replace(/^-/, ""),
     isDescending: sort.startsWith("-"),
@@ -97,23 +108,31 @@ export function PatternsPage({ context }: Props): VNode {
         title={tenant === "" ? "Lock patterns" : `Lock patterns of tenant ${tenant}`}
         source={stats}
         aside={ranges}
-        controls={controls}
+        controls={
+          selected === undefined ? (
+            controls
+          ) : (
+            <p>
+              <a href={href("patterns", { tenant, range })}>All patterns</a>
+            </p>
+          )
+        }
       >
         {(data) => {
-          const found = data.patterns.filter(({ pattern }) => (pattern ?? "").includes(search));
+          const found = data.patterns.filter(isShown);
           const { rows, pager } = paged(sorted(found, order), params);
           const fields = [...TITLES.keys()].filter(
             (field) => !OPTIONAL.includes(field) || found.some((row) => Boolean(row[field])),
           );
           return (
             <>
-              <Notes stats={data} tenant={tenant} />
+              <Notes stats={{ ...data, patterns: found }} tenant={tenant} range={range} />
               <div class="scrolls">
                 <Table
                   rows={rows}
                   id={idOf}
                   order={order}
-                  columns={columnsOf(fields, tenant)}
+                  columns={columnsOf(fields, tenant, range)}
                   empty={search === "" ? "No lock activity in this period." : "No pattern matches."}
                 />
               </div>
@@ -122,10 +141,12 @@ export function PatternsPage({ context }: Props): VNode {
                 Refused counts attempts on a busy lock. Late counts owners that tried to release or
                 renew after their lease had expired.
               </p>
+              <ContendedLocks rows={found} tenant={tenant} />
             </>
           );
         }}
       </Card>
+      {one !== undefined && <PatternLocks row={one} others={here.filter((row) => row !== one)} />}
     </>
   );
 }
@@ -140,6 +161,7 @@ export function PatternsSummary({ context }: Props): VNode {
     >
       {({ patterns }) => (
         <>
+          <LockWarnings rows={patterns} tenant={tenant} />
           <Table
             rows={patterns.slice(0, SUMMARY_ROWS)}
             id={idOf}
@@ -164,11 +186,17 @@ function sorted(rows: PatternStats[], { by, isDescending }: Order): PatternStats
   return rows.toSorted((one, other) => (isDescending ? -1 : 1) * compare(one, other));
 }
 
-function columnsOf(fields: readonly NumberField[], tenant: string): Column<PatternStats>[] {
+function columnsOf(
+  fields: readonly NumberField[],
+  tenant: string,
+  range?: string,
+): Column<PatternStats>[] {
   const name = (row: PatternStats): VNode => (
     <>
-      <PatternLink row={row} tenant={tenant} />
-      {row.warning !== null && <span class="badge warning">lease too short</span>}
+      <PatternLink row={row} tenant={tenant} range={range} />
+      {isLeaseTooShort(row.warning) && <span class="badge warning">lease too short</span>}
+      {row.warning === "expiring" && <span class="badge warning">not released</span>}
+      {row.locks[0]?.warning && <span class="badge warning">{row.locks[0].warning}</span>}
     </>
   );
   const numbers = fields.map((field): Column<PatternStats> => ({
@@ -187,44 +215,44 @@ function columnsOf(fields: readonly NumberField[], tenant: string): Column<Patte
   return [{ title: "Pattern", kind: "name", sort: "pattern", cell: name }, ...numbers];
 }
 
-/** `tenant` is the tenant that the whole list belongs to, or an empty string. */
-function PatternLink({
-  row,
-  tenant,
-}: {
-  readonly row: PatternStats;
+interface Scope {
+  /** The tenant that the whole list belongs to, or an empty string. */
   readonly tenant: string;
-}): VNode {
+  readonly range: string | undefined;
+}
+
+function PatternLink({ row, tenant, range }: Scope & { readonly row: PatternStats }): VNode {
   const { pattern, db } = row;
-  const own = row.tenant ?? "";
-  const target = (name: string): string =>
-    /[*\\]/.test(name)
-      ? href("locks", { tenant: own, db: own === "" ? db : "", search: name })
-      : lockHref({ tenant: own, db, key: name });
   return (
     <>
       {pattern === null ? (
         <span class="muted">All other patterns</span>
       ) : (
-        <a href={target(pattern)}>
+        <a href={href("patterns", { tenant: row.tenant ?? "", db: db || "", pattern, range })}>
           <bdi class="text">{brief(pattern)}</bdi>
         </a>
       )}
-      {db !== 0 && <span class="badge">database {db}</span>}
-      {own !== tenant && <span class="badge">tenant {own}</span>}
+      <PlaceBadges place={row} tenant={tenant} />
     </>
   );
 }
 
-function Notes({ stats, tenant }: { readonly stats: LockStats; readonly tenant: string }): VNode {
+function Notes({ stats, tenant, range }: Scope & { readonly stats: LockStats }): VNode {
   const missing = missingNodesWarning(stats);
   const warned = stats.patterns.filter(({ warning }) => warning !== null);
   return (
     <>
       {missing !== null && <p class="note warning">{sentence(missing)}.</p>}
+      <LockWarnings rows={stats.patterns} tenant={tenant} />
       {warned.slice(0, SUMMARY_ROWS).map((row) => (
         <p key={idOf(row)} class="note warning">
-          <PatternLink row={row} tenant={tenant} /> {leaseAdvice(row)}
+          <PatternLink row={row} tenant={tenant} range={range} /> {leaseAdvice(row)}
+          {row.examples.map((key, index) => (
+            <span key={key}>
+              {index === 0 ? " Latest: " : ", "}
+              <KeyLink name={key} place={row} />
+            </span>
+          ))}
         </p>
       ))}
     </>
