@@ -37,6 +37,8 @@ import { measureMemory } from "./memory.ts";
 import { microNames, runMicro } from "./microbenchmarks.ts";
 import { measureMoves } from "./moves/moves.ts";
 import { parseOptions, USAGE, type BenchOptions, type Section } from "./options.ts";
+import { measureOverload } from "./overload/overload.ts";
+import { holdersTable, overloadTable } from "./overload/results.ts";
 import { measurePeak } from "./peak/peak.ts";
 import { peakTable } from "./peak/results.ts";
 import { chartSvg, peersChart } from "./peers/chart.ts";
@@ -129,6 +131,7 @@ async function run(options: BenchOptions): Promise<void> {
     scale: null,
     growth: null,
     peak: null,
+    overload: null,
     tenants: null,
     honest: null,
     fairness: null,
@@ -214,6 +217,11 @@ async function runSection(
     case "peak":
       report.peak = await measurePeak({ directory, rounds, short, progress });
       show("Peak load", peakTable(report.peak));
+      break;
+    case "overload":
+      report.overload = await measureOverload({ directory, rounds, short, progress });
+      show("Three times the capacity", overloadTable(report.overload));
+      show("Holders during the overload", holdersTable(report.overload));
       break;
     case "history":
       report.history = await measureHistoryRecording({ rounds, short, progress });
@@ -316,6 +324,7 @@ function serverNodeVersion(): string {
 
 function show(title: string, table: Table): void {
   console.log(`## ${title}\n\n${tableText(table)}\n`);
+  if (table.caption !== undefined) console.log(`${table.caption}\n`);
 }
 
 function programsFor({ sections, costParts = COST_PARTS }: BenchOptions): Program[] {

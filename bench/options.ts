@@ -19,6 +19,7 @@ const NAMED_SECTIONS = [
   "scale",
   "growth",
   "peak",
+  "overload",
   "tenants",
   "fairness",
   "peers",
@@ -76,7 +77,7 @@ const SUITE_PARTS: Partial<Record<Section, readonly string[]>> = {
 const ROUNDS_MIN = 3;
 const ROUNDS_MAX = 99;
 
-export const USAGE = `npm run bench -- [redis|memory|micro|cost|agent|moves|backup|scale|growth|peak|tenants|fairness|peers|deployments|faults|soak|profile|queries|history] [options]
+export const USAGE = `npm run bench -- [redis|memory|micro|cost|agent|moves|backup|scale|growth|peak|overload|tenants|fairness|peers|deployments|faults|soak|profile|queries|history] [options]
 
   redis          Paxlock compared with redis-server --appendonly yes --appendfsync always
   memory         memory for each held lock, time of a restart with all of them
@@ -90,7 +91,9 @@ export const USAGE = `npm run bench -- [redis|memory|micro|cost|agent|moves|back
   backup         backup and restore of a million locks, and the latency that a backup adds
   scale          throughput of six and nine nodes relative to three; about 9 minutes
   growth         two tenants while an overloaded cluster grows to six nodes; about 3 minutes
-  peak           5,000 connections at up to twice the capacity, direct and deployed; about 4 minutes
+  peak           5,000 connections at up to 10,000 locks per second, direct and deployed; 2 minutes
+  overload       lock holders and a second tenant at three times the capacity; about 2.5 minutes,
+                 and needs Python, Java and Maven
   tenants        honest tenants alone, and while another one misbehaves in several ways;
                  about 6 minutes per round
   fairness       20 workers of unmodified lock libraries on one key, on Redis and with --nx-wait;

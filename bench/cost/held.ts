@@ -38,7 +38,7 @@ export async function measureHeldCost(run: CostRun): Promise<DeployedCost[]> {
     await testbed.startAll();
     const ports = testbed.members.map((member) => testbed.applicationPort(member));
     for (const port of ports) await loadScripts(port, Object.values(locks));
-    return new PeakLoad(ports, connections, holdMs);
+    return new PeakLoad(ports, { connections, holdMs });
   };
   await using earlier = new Testbed(generatedDeployment({ root }), run.directory, NO_INSTRUMENTS);
   await using current = new Testbed(generatedDeployment(), run.directory, NO_INSTRUMENTS);

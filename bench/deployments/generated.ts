@@ -24,12 +24,17 @@ const urlOf = ({ host, clientPort }: Member): string => `rediss://${host}:${clie
 /**
  * Agents on separate hosts choose their nodes. On one host, all nodes are equally near, and a free choice would forward
  * a different share of the requests in each run. Each agent is therefore pinned to one node, unless `alwaysChoose` is set.
- * `root` selects the build of another commit.
+ * `root` selects the build of another commit. `tenants` names the tenant of each agent.
  */
 export function generatedDeployment({
   alwaysChoose = false,
   root,
-}: { readonly alwaysChoose?: boolean; readonly root?: URL } = {}): Servers {
+  tenants = ["shop", "shop", "shop"],
+}: {
+  readonly alwaysChoose?: boolean;
+  readonly root?: URL;
+  readonly tenants?: readonly string[];
+} = {}): Servers {
   const paxlock = (args: readonly string[], cwd?: string) => paxlockCommand(args, {}, cwd, root);
   const listeners = new Map<Member, string[]>();
   return {
@@ -56,13 +61,16 @@ export function generatedDeployment({
     state: (member) => paxlockState(member, callAsAdmin),
     async admitClients(all, directory, onHostOf) {
       const admin = ["--config", "admin/paxlock.conf", "--address", all.map(urlOf).join()];
-      const create = paxlock(["app", "create", "shop", ...admin], directory);
-      await outputOf(onHostOf(present(all[0], "there is a member"), create));
+      for (const tenant of new Set(tenants)) {
+        const create = paxlock(["app", "create", tenant, ...admin], directory);
+        await outputOf(onHostOf(present(all[0], "there is a member"), create));
+      }
       const agents: AgentProcess[] = [];
       for (const member of all) {
+        const tenant = present(tenants[member.id - 1], "each agent has a tenant");
         // An agent stores its state in the directory of its configuration.
         const file = join(directory, `agent-${member.id}`, "agent.conf");
-        cpSync(join(directory, "app-shop"), dirname(file), { recursive: true });
+        cpSync(join(directory, `app-${tenant}`), dirname(file), { recursive: true });
         const chooses = alwaysChoose || member.host !== LOOPBACK;
         if (!chooses)
           writeFileSync(
@@ -70,7 +78,7 @@ export function generatedDeployment({
             readFileSync(file, "utf8").replace("follow-nodes yes", "follow-nodes no"),
           );
         // The benchmark's clients have no login, so the agent logs in for them, as a sidecar does.
-        const login = ["--user", "shop", "--requirepass-file", join(dirname(file), "password")];
+        const login = ["--user", tenant, "--requirepass-file", join(dirname(file), "password")];
         const args = ["--config", file, ...login];
         const options = {
           nodes: (chooses ? all : [member]).map(urlOf),

@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { buildJava } from "../java-programs.ts";
 import { outputOf } from "../program-output.ts";
+import { installRedisPy } from "../python-programs.ts";
 import type { LibraryName } from "./cases.ts";
 import type { WorkerResult, Workers } from "./workers.ts";
 import { redisSemaphore, redlock4, redlock5 } from "./workers.ts";
@@ -30,19 +31,11 @@ export const LIBRARIES: Readonly<Record<LibraryName, Library>> = {
   redlock4: { install: () => redlock4, hasNoPool: true, givesUpEarly: true },
   redlock5: { install: () => redlock5, hasNoPool: true, givesUpEarly: true },
   "redis-semaphore": { install: () => redisSemaphore, hasNoPool: true },
-  "redis-py": { install: installRedisPy },
+  "redis-py": { install: async () => asProgram(await installRedisPy(), pathOf("redis-py.py")) },
   redsync: { install: installRedsync, givesUpEarly: true },
   "redlock-rb": { install: installRedlockRb, changesValue: true },
   jedis: { install: installJedis },
 };
-
-async function installRedisPy(): Promise<Workers> {
-  const python = join(CACHE, "venv", "bin", "python");
-  const pins = pathOf("../../test/libraries/python/requirements.txt");
-  await outputOf({ command: "python3", args: ["-m", "venv", join(CACHE, "venv")] });
-  await outputOf({ command: python, args: ["-m", "pip", "install", "-c", pins, "redis"] });
-  return asProgram(python, pathOf("redis-py.py"));
-}
 
 async function installRedsync(): Promise<Workers> {
   const [program, cwd] = [join(CACHE, "redsync"), pathOf("../../test/libraries/go")];

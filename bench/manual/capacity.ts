@@ -3,6 +3,7 @@ import { deployedCostTable } from "../cost/deployed-results.ts";
 import { followersTable } from "../followers/table.ts";
 import type { FigureRow, LoadRow } from "../report.ts";
 import { growthTable } from "../scale/growth-results.ts";
+import { holdersTable, overloadTable } from "../overload/results.ts";
 import { peakTable } from "../peak/results.ts";
 import { scaleTable } from "../scale/scale.ts";
 import { isolationInManual } from "../tenants/table.ts";
@@ -49,6 +50,8 @@ export const CAPACITY: Tables<Report> = {
   }),
   placement: ({ scale }) => scaleTable(scale ?? []),
   "six-nodes": ({ growth }) => growthTable(growth?.phases ?? []),
+  overload: ({ overload }) => overloadTable(overload ?? null),
+  "overload-holders": ({ overload }) => holdersTable(overload ?? null),
   peak: ({ peak }) => peakTable(peak ?? []),
   isolation: ({ tenants }) => isolationInManual(tenants ?? []),
   moves: ({ moves }) => pivot("load", byCase(moves, /failed requests|^p99.9 |^time/)),

@@ -1,17 +1,15 @@
-/** Thousands of connections that acquire locks, hold them for a fixed time, and go on after errors. */
-import { connect, type Socket } from "node:net";
+/** Connections that acquire locks, hold them for a fixed time, and go on after errors. */
 import { present } from "../../src/base/assert.ts";
 import { until } from "../../test/support/until.ts";
+import { Connection } from "./connection.ts";
 import { LOCKS, type Lock, type LockName } from "./locks.ts";
 
-/** Counts as the reply to each request that a closed connection leaves unanswered. */
-const CLOSED = "-closed";
 const DRAIN_LIMIT_MS = 180_000;
 
 export interface Demand {
   readonly lock: LockName;
-  /** Acquisitions per second, whatever the backlog. Null keeps one outstanding on each connection. */
-  readonly rate: number | null;
+  /** Acquisitions per second, whatever the backlog. */
+  readonly rate: number;
 }
 
 export interface Counts {
@@ -21,46 +19,11 @@ export interface Counts {
   readonly errors: Record<string, number>;
 }
 
-/** A pipelined connection for commands whose reply is one line. It reconnects for the next command. */
-class Connection {
-  readonly #port: number;
-  readonly #waiting: ((reply: string) => void)[] = [];
-  #socket: Socket | null = null;
-  /** The number of acquisitions without a reply. */
-  acquiring = 0;
-
-  constructor(port: number) {
-    this.#port = port;
-  }
-
-  get isIdle(): boolean {
-    return this.#waiting.length === 0;
-  }
-
-  send(command: string, done: (reply: string) => void): void {
-    this.#waiting.push(done);
-    (this.#socket ??= this.#open()).write(command, "latin1");
-  }
-
-  close(): void {
-    this.#waiting.length = 0;
-    this.#socket?.destroy();
-  }
-
-  #open(): Socket {
-    let rest = "";
-    return connect({ port: this.#port, host: "127.0.0.1", noDelay: true })
-      .on("data", (chunk: Buffer) => {
-        const replies = (rest + chunk.toString("latin1")).split("\r\n");
-        rest = replies.pop() ?? "";
-        for (const reply of replies) this.#waiting.shift()?.(reply);
-      })
-      .on("error", () => undefined)
-      .on("close", () => {
-        this.#socket = null;
-        for (const done of this.#waiting.splice(0)) done(CLOSED);
-      });
-  }
+interface Shape {
+  readonly connections: number;
+  readonly holdMs: number;
+  /** The interval at which due requests are sent. */
+  readonly tickMs?: number;
 }
 
 interface Hold {
@@ -71,9 +34,9 @@ interface Hold {
 }
 
 export class PeakLoad {
-  readonly #connections: readonly Connection[];
+  readonly connections: readonly Connection[];
   readonly #holdMs: number;
-  readonly #timer = setInterval(() => this.#tick(), 1);
+  readonly #timer: NodeJS.Timeout;
   /** In the order of their ends. */
   readonly #holds: Hold[] = [];
   #demand: Demand | null = null;
@@ -81,17 +44,18 @@ export class PeakLoad {
   #started = 0;
   #counts: Counts = { grantsMs: [], errors: {} };
 
-  constructor(ports: readonly number[], connections: number, holdMs: number) {
-    this.#connections = Array.from(
+  constructor(ports: readonly number[], { connections, holdMs, tickMs = 1 }: Shape) {
+    this.connections = Array.from(
       { length: connections },
       (_, index) => new Connection(ports[index % ports.length] ?? NaN),
     );
     this.#holdMs = holdMs;
+    this.#timer = setInterval(() => this.#tick(), tickMs);
   }
 
   /** Opens the connections one after the other, so that no listener's backlog overflows. */
   async open(): Promise<void> {
-    for (const [index, connection] of this.#connections.entries()) {
+    for (const [index, connection] of this.connections.entries()) {
       const reply = await new Promise<string>((resolve) => connection.send("PING\r\n", resolve));
       if (reply !== "+PONG") throw new Error(`connection ${index + 1}: ${reply}`);
     }
@@ -100,8 +64,6 @@ export class PeakLoad {
   offer(demand: Demand): void {
     this.#demand = demand;
     this.#nextMs = performance.now();
-    if (demand.rate !== null) return;
-    for (const connection of this.#connections) this.#refill(connection);
   }
 
   /** Keeps a fixed number of acquisitions outstanding, on each connection in turn, and then waits for the releases. */
@@ -120,7 +82,8 @@ export class PeakLoad {
     this.#demand = null;
     await until(
       "all requests are answered",
-      () => this.#holds.length === 0 && this.#connections.every(({ isIdle }) => isIdle),
+      () =>
+        this.#holds.length === 0 && this.connections.every(({ unanswered }) => unanswered === 0),
       DRAIN_LIMIT_MS,
     );
   }
@@ -134,40 +97,32 @@ export class PeakLoad {
 
   [Symbol.dispose](): void {
     clearInterval(this.#timer);
-    for (const connection of this.#connections) connection.close();
+    for (const connection of this.connections) connection.close();
   }
 
   #tick(): void {
     const nowMs = performance.now();
     const demand = this.#demand;
-    for (; demand?.rate && this.#nextMs <= nowMs; this.#nextMs += 1_000 / demand.rate)
+    for (; demand && this.#nextMs <= nowMs; this.#nextMs += 1_000 / demand.rate)
       this.#acquire(this.#inTurn(), LOCKS[demand.lock], this.#nextMs);
     const firstHeld = this.#holds.findIndex(({ untilMs }) => untilMs > nowMs);
     for (const hold of this.#holds.splice(0, firstHeld < 0 ? Infinity : firstHeld))
       this.#release(hold);
   }
 
-  #refill(connection: Connection): void {
-    if (this.#demand?.rate === null && connection.acquiring === 0)
-      this.#acquire(connection, LOCKS[this.#demand.lock], performance.now());
-  }
-
   /** Returns the connection for the next acquisition. */
   #inTurn(): Connection {
-    return present(this.#connections[this.#started % this.#connections.length], "a connection");
+    return present(this.connections[this.#started % this.connections.length], "a connection");
   }
 
   #acquire(connection: Connection, lock: Lock, scheduledMs: number, next?: () => void): void {
     const key = `lock:${this.#started++}`;
-    connection.acquiring += 1;
     connection.send(lock.acquire(key), (reply) => {
-      connection.acquiring -= 1;
       if (this.#succeeded(reply, lock.granted)) {
         const nowMs = performance.now();
         this.#counts.grantsMs.push(nowMs - scheduledMs);
         this.#holds.push({ connection, lock, key, untilMs: nowMs + this.#holdMs });
       }
-      this.#refill(connection);
       next?.();
     });
   }
@@ -176,13 +131,13 @@ export class PeakLoad {
     const command = hold.lock.release[step];
     if (command === undefined) return;
     hold.connection.send(command(hold.key), (reply) => {
-      if (this.#succeeded(reply, ":1")) this.#release(hold, step + 1);
+      if (this.#succeeded(reply, ":1", " on release")) this.#release(hold, step + 1);
     });
   }
 
-  #succeeded(reply: string, expected: string): boolean {
+  #succeeded(reply: string, expected: string, suffix = ""): boolean {
     if (reply === expected) return true;
-    const code = /^-(\S+)/.exec(reply)?.[1] ?? `reply ${reply}`;
+    const code = (/^-(\S+)/.exec(reply)?.[1] ?? `reply ${reply}`) + suffix;
     this.#counts.errors[code] = (this.#counts.errors[code] ?? 0) + 1;
     return false;
   }

@@ -1,4 +1,4 @@
-/** Offers the peak load, and then twice the capacity, to direct nodes and to the generated deployment. */
+/** Offers the peak load to direct nodes and to the generated deployment. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { generatedDeployment } from "../deployments/generated.ts";
 import { PAXLOCK, type Servers } from "../faults/systems.ts";
@@ -42,18 +42,18 @@ async function measureSystem(name: string, servers: Servers, run: CapacityRun): 
   await using testbed = new Testbed(servers, run.directory, NO_INSTRUMENTS);
   await testbed.startAll();
   const ports = testbed.members.map((member) => testbed.applicationPort(member));
-  for (const port of ports) await loadScripts(port, Object.values(LOCKS));
-  using load = new PeakLoad(ports, connections, holdMs);
+  for (const port of ports) await loadScripts(port, [LOCKS.simple]);
+  using load = new PeakLoad(ports, { connections, holdMs });
   await load.open();
 
-  const settle = async (demand: Demand, settlings = 1): Promise<void> => {
+  const settle = async (demand: Demand): Promise<void> => {
     load.offer(demand);
-    await sleep(settlings * settleMs);
+    await sleep(settleMs);
   };
-  const measure = async (demand: Demand, settlings = 1): Promise<PeakRow> => {
+  const measure = async (demand: Demand): Promise<PeakRow> => {
     // The backlog of one case must not count in the next.
     await load.drain();
-    await settle(demand, settlings);
+    await settle(demand);
     const row = {
       system: name,
       ...demand,
@@ -66,11 +66,7 @@ async function measureSystem(name: string, servers: Servers, run: CapacityRun): 
   const rows: PeakRow[] = [];
   for (const rate of warmUpRates) await settle({ lock: "simple", rate });
   for (const rate of rates) rows.push(await measure({ lock: "simple", rate }));
-  // At twice the capacity for the simple lock, the load generator itself would need most of a core.
-  const capacity = await measure({ lock: "Lua", rate: null }, 2);
-  if (capacity.served === 0) throw new Error(`${name}: no Lua lock was granted`);
-  const overload = await measure({ lock: "Lua", rate: 2 * Math.round(capacity.served) }, 2);
-  return [...rows, capacity, overload];
+  return rows;
 }
 
 async function observe(testbed: Testbed<Servers>, load: PeakLoad, forMs: number) {

@@ -21,15 +21,19 @@ export interface PeakRow extends Demand, Pick<Counts, "errors"> {
   readonly endBytes: number;
 }
 
+export function errorsText(errors: Counts["errors"]): string {
+  const failed = Object.entries(errors).map(([code, count]) => `${thousands(count)} ${code}`);
+  return failed.join(", ") || "0";
+}
+
 export function peakCells(row: PeakRow): string[] {
   const { system, lock, rate, served, latency, errors, nodeCores, agentCores } = row;
-  const failed = Object.entries(errors).map(([code, count]) => `${thousands(count)} ${code}`);
   return [
     `${system}, ${lock} lock`,
-    rate === null ? "capacity" : thousands(rate),
+    thousands(rate),
     thousands(served),
     latency === null ? "" : withP99(latency.medianMs, latency.p99Ms),
-    failed.join(", ") || "0",
+    errorsText(errors),
     nodeCores.toFixed(2) + (agentCores > 0 ? ` + ${agentCores.toFixed(2)}` : ""),
     `${Math.round(100 * row.idleShare)}%`,
     row.busiestMicros === null ? "" : thousands(row.busiestMicros),
@@ -39,7 +43,7 @@ export function peakCells(row: PeakRow): string[] {
 
 export function peakTable(rows: readonly PeakRow[]): Table {
   return {
-    caption: `Each row covers ${Math.round(rows[0]?.seconds ?? 0)} seconds, and counts locks per second. The last row of each system offers twice its capacity. Times are those of granted locks. The agents' cores follow the plus sign. If the machine is hardly idle, the times include waits for a CPU. The busiest main thread's CPU time per pair limits a cluster on separate machines. Memory is that of all nodes and agents, at the start and the end.`,
+    caption: `Each row covers ${Math.round(rows[0]?.seconds ?? 0)} seconds, and counts locks per second. Times are those of granted locks. The agents' cores follow the plus sign. If the machine is hardly idle, the times include waits for a CPU. The busiest main thread's CPU time per pair limits a cluster on separate machines. Memory is that of all nodes and agents, at the start and the end.`,
     head: [
       "case",
       "offered",

@@ -164,10 +164,22 @@ suite(
           "all on one node",
           "adding nodes",
           "six nodes",
-          ...["direct", "deployed"].flatMap((one) => [`${one}, simple lock`, `${one}, Lua lock`]),
+          ...["direct", "deployed"].map((one) => `${one}, simple lock`),
         ])
           assert.match(valueOf(name), /^\d/, name);
         assert.equal(readdirSync(directory), ["growth.svg"]);
+      });
+    });
+
+    test("the overload suite reports each period and each kind of holder", async () => {
+      await withTemporaryDirectory(async (directory) => {
+        const found = rows(await output(["overload", "--short", "--dir", directory]));
+
+        const names = found.map(([name]) => name);
+        assert.equal(names.slice(0, 5), ["period", "capacity", "to 0.5 s", "to 1 s", "holders"]);
+        assert.is(found.length, 5 + 8);
+        for (const [name, grants] of found.slice(5)) assert.ok(Number(grants) >= 2, name);
+        assert.equal(readdirSync(directory), []);
       });
     });
 
@@ -255,5 +267,5 @@ suite(
       assert.match(child.stderr, "npm run bench --");
     });
   },
-  { timeoutMs, needs: ["redis-server", "redis-benchmark"] },
+  { timeoutMs, needs: ["redis-server", "redis-benchmark", "java", "javac", "mvn"] },
 );

@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { createServer, type AddressInfo } from "node:net";
 import * as assert from "uvu/assert";
 import { PeakLoad } from "../../bench/peak/load.ts";
+import { LOCKS } from "../../bench/peak/locks.ts";
 import { Resp3Reader } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
 import { until } from "../support/until.ts";
@@ -32,8 +33,11 @@ suite("bench/peak-load", (test) => {
     }).listen(0, "127.0.0.1");
     await once(server, "listening");
     try {
-      using load = new PeakLoad([(server.address() as AddressInfo).port], 1, 0);
-      load.offer({ lock: "simple", rate: null });
+      using load = new PeakLoad([(server.address() as AddressInfo).port], {
+        connections: 1,
+        holdMs: 0,
+      });
+      void load.saturate(LOCKS.simple, 1, Infinity);
       await until(
         "the load has stopped",
         () => acquisitions > replies.length && released.length > 0,
