@@ -34,8 +34,11 @@ interface Init {
   readonly login?: string;
 }
 
-/** Returns the body of a successful response. */
-async function requestText(path: string, { signal, body, login }: Init): Promise<string> {
+/** Returns the body and headers of a successful response. */
+async function requestText(
+  path: string,
+  { signal, body, login }: Init,
+): Promise<{ text: string; headers: Headers }> {
   // The page's own URL may contain a password, which fetch rejects.
   const url = new URL(path, location.origin + location.pathname);
   const init: RequestInit = {
@@ -57,7 +60,7 @@ async function requestText(path: string, { signal, body, login }: Init): Promise
   } catch {
     throw new ApiError(0, "", "the node is not responding");
   }
-  if (response.ok) return text;
+  if (response.ok) return { text, headers: response.headers };
   const isJson = response.headers.get("content-type")?.includes("json") === true;
   const { title = "", detail = `HTTP ${response.status} ${response.statusText}` } = (
     isJson ? JSON.parse(text) : {}
@@ -66,7 +69,7 @@ async function requestText(path: string, { signal, body, login }: Init): Promise
 }
 
 async function request<T>(path: string, init: Init): Promise<T> {
-  return JSON.parse(await requestText(path, init)) as T;
+  return JSON.parse((await requestText(path, init)).text) as T;
 }
 
 /** Rejects unless the node accepts this Authorization header. */
@@ -74,9 +77,17 @@ export async function checkLogin(login: string): Promise<void> {
   await request("v1/me", { login });
 }
 
-/** Saves a response as a file. A plain link would not carry the login. */
-export async function download(path: string, name: string): Promise<void> {
-  const href = URL.createObjectURL(new Blob([await requestText(path, {})]));
+/** Saves all pages of a CSV response as one file. Each further page has older rows. */
+export async function downloadCsv(path: string, name: string): Promise<void> {
+  const pages: string[] = [];
+  let heading = "";
+  for (let cursor: string | null = ""; cursor !== null;) {
+    const { text, headers } = await requestText(`${path}&${queryString({ cursor })}`, {});
+    heading = text.slice(0, text.indexOf("\n") + 1);
+    pages.unshift(text.slice(heading.length));
+    cursor = headers.get("paxlock-cursor");
+  }
+  const href = URL.createObjectURL(new Blob([heading, ...pages]));
   Object.assign(document.createElement("a"), { href, download: name }).click();
   URL.revokeObjectURL(href);
 }

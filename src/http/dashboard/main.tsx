@@ -129,7 +129,7 @@ function Dashboard({ onLogin }: { readonly onLogin: () => void }): VNode {
 }
 
 function TenantChoice({
-  context: { tenants, tenant },
+  context: { tenants, tenant, params },
   view,
 }: {
   readonly context: Context;
@@ -144,7 +144,7 @@ function TenantChoice({
       <select
         value={tenant}
         onChange={({ currentTarget }) => {
-          location.hash = href(view, { tenant: currentTarget.value });
+          location.hash = href(view, { tenant: currentTarget.value, search: params["search"] });
         }}
       >
         <option value="">All</option>

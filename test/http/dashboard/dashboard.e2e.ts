@@ -251,6 +251,46 @@ suite(
     );
 
     test(
+      "a search for a free lock leads to its history, whose link and CSV cover the whole period",
+      onStage(async (stage) => {
+        const app = await stage.tenant("audit");
+        const pair = [
+          ["SET", "Job[1]", "me", ...LEASE],
+          ["DEL", "Job[1]"],
+        ];
+        await app.pipeline(Array.from({ length: 501 }, () => pair).flat());
+        await app.call("SET", "cron:JOB[1]", "me", ...LEASE);
+        await until("the events are stored", async () => {
+          const query = "tenant=audit&key=Job[1]&count=1000";
+          const response = await fetch(`${stage.origin}/v1/history?${query}`);
+          const { events, cursor } = await response.json();
+          if (!cursor || events.at(-1).kind !== "released") return false;
+          const rest = await fetch(`${stage.origin}/v1/history?${query}&cursor=${cursor}`);
+          return (await rest.json()).events.length === 2;
+        });
+        await stage.page("#/locks", async (page) => {
+          await page.getByLabel("Name or pattern").fill(" Job[1] ");
+          await page.getByText("1–1 of 1").waitFor();
+          await link(page, "cron:JOB[1]").waitFor();
+          await link(page, "tenant audit").click();
+          const period = await link(page, "Link to this period").getAttribute("href");
+          assert.match(
+            period ?? "",
+            /^#\/lock\?key=Job%5B1%5D&tenant=audit&from=\d{13}&to=\d{13}$/,
+          );
+          const saving = page.waitForEvent("download");
+          await button(page, "Download CSV").click();
+          const rows = (await readFile(await (await saving).path(), "utf8")).trim().split("\r\n");
+          assert.equal(
+            rows.map((row) => row.split(",")[1]),
+            ["event", ...Array.from({ length: 501 }, () => ["granted", "released"]).flat()],
+          );
+        });
+        await app.call("DEL", "cron:JOB[1]");
+      }),
+    );
+
+    test(
       "long names are shortened, shown in full on demand, and stretch nothing",
       onStage(async (stage) => {
         const redis = await stage.client("test");

@@ -1,8 +1,11 @@
 /** Converts what a user types into the escaped form that the API expects. */
 
-/** A search with a wildcard is a glob pattern. Any other search is a part of a name. */
+/** A longer search is case-sensitive, because its glob would exceed the server's limit. */
+const CASELESS_LENGTH_MAX = 60;
+
+/** A search with `*` is a glob pattern. Any other search is a part of a name, in any case. */
 export function isPattern(search: string): boolean {
-  return /[*?[]/.test(search);
+  return search.includes("*");
 }
 
 /** `\xNN` and `\\` mean what they do in displayed names. Any other backslash means itself. */
@@ -12,8 +15,23 @@ export function escaped(text: string): string {
 
 export function globOf(search: string): string {
   if (isPattern(search)) return escaped(search);
-  // The glob needs its own escape before each backslash.
-  return `*${escaped(search).replaceAll("\\\\", "\\\\\\\\")}*`;
+  const isCaseless = search.length <= CASELESS_LENGTH_MAX;
+  const literal = escaped(search).replace(/\\x..|\\\\|[?[]|\p{L}/gu, (found) => {
+    if (found.startsWith("\\x")) return found;
+    if (/\p{L}/u.test(found)) return isCaseless ? inAnyCase(found) : found;
+    return `\\\\${found}`;
+  });
+  return `*${literal}*`;
+}
+
+/** A glob compares bytes, so each byte that differs between the cases needs a class. */
+function inAnyCase(letter: string): string {
+  const [lower = [], upper = []] = [letter.toLowerCase(), letter.toUpperCase()].map((text) =>
+    Array.from(new TextEncoder().encode(text), (byte) => `\\x${byte.toString(16)}`),
+  );
+  const isPair = [letter.toLowerCase(), letter.toUpperCase()].includes(letter);
+  if (!isPair || lower.length !== upper.length) return letter;
+  return lower.map((byte, at) => (byte === upper[at] ? byte : `[${byte}${upper[at]}]`)).join("");
 }
 
 /** Encodes a key for a URL path. Browsers remove the path segments `.` and `..`, even if they are percent-encoded. */

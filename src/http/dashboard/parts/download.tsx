@@ -1,22 +1,23 @@
-/** A button that saves a response of the API as a file. */
-import type { ComponentChildren, VNode } from "preact";
+/** A button that saves a CSV response of the API as a file. */
+import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { download } from "../api.ts";
+import { downloadCsv } from "../api.ts";
 import { sentence } from "../model/format.ts";
 
 interface Props {
   readonly path: string;
   readonly name: string;
-  readonly children: ComponentChildren;
 }
 
-export function Download({ path, name, children }: Props): VNode {
+export function CsvDownload({ path, name }: Props): VNode {
   const [failure, setFailure] = useState("");
+  const [isSaving, setSaving] = useState(false);
   const save = (): void => {
     setFailure("");
-    download(path, name).catch((thrown: unknown) => {
-      setFailure(`${sentence((thrown as Error).message)}.`);
-    });
+    setSaving(true);
+    void downloadCsv(path, name)
+      .catch((thrown: unknown) => setFailure(`${sentence((thrown as Error).message)}.`))
+      .finally(() => setSaving(false));
   };
   return (
     <span>
@@ -25,8 +26,8 @@ export function Download({ path, name, children }: Props): VNode {
           {failure}
         </span>
       )}
-      <button class="small" onClick={save}>
-        {children}
+      <button class="small" disabled={isSaving} onClick={save}>
+        {isSaving ? "Downloading…" : "Download CSV"}
       </button>
     </span>
   );

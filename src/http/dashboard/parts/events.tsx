@@ -73,13 +73,10 @@ function lockCell({ kind, tenant, db, key, timeMs }: StoredEvent): VNode | null 
   if (isShortened(key)) return <UserText text={key} />;
   // The locks of the Redlock ports are recorded in a database of their own, and looked up in database 0.
   const name = { tenant, db: db < DATABASES ? db : 0, key };
-  const isRecent = Date.now() - timeMs < AROUND_MS;
+  const to = Date.now() - timeMs < AROUND_MS ? "" : timeMs + AROUND_MS;
   return (
     <>
-      <LockLink
-        name={name}
-        to={lockHref(name, isRecent ? {} : { from: timeMs - AROUND_MS, to: timeMs + AROUND_MS })}
-      />
+      <LockLink name={name} to={lockHref(name, { from: timeMs - AROUND_MS, to })} />
       {tenant !== "" && <span class="badge">tenant {tenant}</span>}
     </>
   );

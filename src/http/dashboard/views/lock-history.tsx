@@ -6,17 +6,17 @@ import {
   type HistoryAnswer,
   type HistoryWarning,
 } from "../../../base/history-query.ts";
-import { get, queryString } from "../api.ts";
+import { get, queryString, type Query } from "../api.ts";
 import { clock, count, day, instant, ZONE } from "../model/format.ts";
 import type { LockName } from "../model/responses.ts";
 import { timelineOf, type Period, type Timeline } from "../model/timeline.ts";
 import { Card } from "../parts/card.tsx";
-import { Download } from "../parts/download.tsx";
+import { CsvDownload } from "../parts/download.tsx";
 import { EventTable } from "../parts/events.tsx";
 import { Segments } from "../parts/segments.tsx";
 import { TimelineChart } from "../parts/timeline.tsx";
 import { SLOW_MS, usePoll } from "../poll.ts";
-import { changeParams, type Route } from "../route.ts";
+import { changeParams, lockHref, type Route } from "../route.ts";
 
 const RANGES = [
   ["1m", 60],
@@ -74,7 +74,11 @@ export function LockHistory({
       period={timeline}
     />
   );
-  const period = timeline && <span class="muted">{periodText(timeline)}</span>;
+  const period = timeline && (
+    <span class="muted">
+      {periodText(timeline)} · <a href={lockHref(name, absolute(timeline))}>Link to this period</a>
+    </span>
+  );
   return (
     <>
       <Card
@@ -89,7 +93,7 @@ export function LockHistory({
             {answer.cursor !== null && (
               <p class="note warning">
                 This period has more than {count(HISTORY_COUNT.max)} events, and only the newest are
-                shown. Zoom in to see earlier ones.
+                shown. Zoom in to see earlier ones, or download the CSV, which has all.
               </p>
             )}
             {answer.warnings
@@ -107,11 +111,7 @@ export function LockHistory({
         <Card
           title="Events"
           source={history}
-          aside={
-            <Download path={csvUrl(name, timeline)} name="history.csv">
-              Download CSV
-            </Download>
-          }
+          aside={<CsvDownload path={csvUrl(name, timeline)} name="history.csv" />}
         >
           {({ answer: { events } }) => (
             <>
@@ -185,9 +185,13 @@ function iso(ms: number): string {
   return new Date(ms).toISOString();
 }
 
-/** Navigates to a period. The URL gets absolute times, so that it shows the same period to everybody who opens it. */
-function showPeriod({ fromMs, toMs }: Period): void {
-  changeParams({ range: "", from: Math.round(fromMs), to: Math.round(toMs) });
+/** Returns URL parameters that show the same period to everybody who opens the URL, at any time. */
+function absolute({ fromMs, toMs }: Period): Query {
+  return { range: "", from: Math.round(fromMs), to: Math.round(toMs) };
+}
+
+function showPeriod(period: Period): void {
+  changeParams(absolute(period));
 }
 
 interface ChoiceProps {

@@ -7,6 +7,7 @@ import { lockId, ownRate, scanLocks, type Batch, type Scan } from "../lock-scan.
 import { brief, clientText, clock, count, duration, plural, remaining } from "../model/format.ts";
 import type { ListedLock } from "../model/responses.ts";
 import { Card } from "../parts/card.tsx";
+import { FreeLock } from "../parts/free-lock.tsx";
 import { InterveneButtons, InterveneDialog, type Intent } from "../parts/intervene.tsx";
 import { PAGE_SIZE, paged } from "../parts/pager.tsx";
 import { ScopeNote } from "../parts/scope.tsx";
@@ -39,8 +40,8 @@ export function LocksPage({ context }: { readonly context: Context }): VNode {
   const { search = "", owner = "", db = "", queued, cursor = "", sort = "-waiters" } = params;
   const scan: Scan = {
     tenant,
-    search,
-    owner,
+    search: search.trim(),
+    owner: owner.trim(),
     db,
     cursor,
     onlyQueued: queued === "1",
@@ -94,7 +95,7 @@ export function LocksPage({ context }: { readonly context: Context }): VNode {
         title={tenant === "" ? "Locks" : `Locks of tenant ${tenant}`}
         source={batch}
         aside={paused}
-        controls={<Filters scan={scan} />}
+        controls={<Filters scan={{ ...scan, search, owner }} />}
         loading={progress || undefined}
       >
         {(data) => {
@@ -102,6 +103,7 @@ export function LocksPage({ context }: { readonly context: Context }): VNode {
           return (
             <>
               <ScopeNote context={context} view="locks" />
+              <FreeLock context={context} scan={scan} batch={data} />
               <Coverage batch={data} isFirst={cursor === ""} />
               {table(
                 rows,
