@@ -542,6 +542,7 @@ suite(
           await page.goto(`${stage.origin}/?reloaded#/?tenant=cache`);
           await losses.getByText("200 times on 200 locks").waitFor();
           assert.is(await losses.locator("tbody tr").count(), 1);
+          await losses.getByText("fill:*", { exact: true }).waitFor();
           await button(losses, "Older").click();
           await button(losses.getByText("30 times on 30 locks"), "Expand").click();
           await losses.locator("tbody tr").nth(29).waitFor();

@@ -2,7 +2,8 @@
 import type { VNode } from "preact";
 import { briefOwner, type StoredEvent } from "../../../base/history-query.ts";
 import { DATABASES } from "../../../base/limits.ts";
-import { duration, instant, pastClientText } from "../model/format.ts";
+import { patternOf } from "../../../statistics/name-pattern.ts";
+import { duration, instant, pastClientText, plural } from "../model/format.ts";
 import { isShortened } from "../model/search.ts";
 import { lockHref } from "../route.ts";
 import { Table } from "./table.tsx";
@@ -26,9 +27,13 @@ interface Props {
   readonly empty: string;
   /** Returns a note to show below the details of an event. */
   readonly note?: (event: StoredEvent) => VNode | undefined;
+  /** Returns all events that the row of an event stands for. */
+  readonly covered?: (event: StoredEvent) => readonly StoredEvent[];
 }
 
-export function EventTable({ events, hasKeys, empty, note }: Props): VNode {
+export function EventTable({ events, hasKeys, empty, note, covered }: Props): VNode {
+  const distinct = (event: StoredEvent, field: "key" | "owner"): number =>
+    new Set((covered?.(event) ?? []).map((one) => one[field])).size;
   return (
     <Table
       rows={events.toReversed()}
@@ -40,17 +45,15 @@ export function EventTable({ events, hasKeys, empty, note }: Props): VNode {
           title: "Event",
           cell: ({ kind }) => <span class={`badge ${TONES[kind] ?? ""}`}>{kind}</span>,
         },
-        hasKeys && { title: "Lock", kind: "wide", cell: lockCell },
+        hasKeys && {
+          title: "Lock",
+          kind: "wide",
+          cell: (event) => lockCell(event, distinct(event, "key") > 1),
+        },
         {
           title: "Owner",
           kind: "wide",
-          cell: ({ kind, owner, client }) =>
-            kind !== "admin" && (
-              <>
-                <UserText text={briefOwner(owner)} />
-                <div class="muted">{pastClientText(client)}</div>
-              </>
-            ),
+          cell: (event) => ownerCell(event, distinct(event, "owner")),
         },
         !hasKeys && { title: "Token", cell: ({ token }) => token },
         {
@@ -68,7 +71,21 @@ export function EventTable({ events, hasKeys, empty, note }: Props): VNode {
   );
 }
 
-function lockCell({ kind, tenant, db, key, timeMs }: StoredEvent): VNode | null {
+function ownerCell({ kind, owner, client }: StoredEvent, owners: number): VNode | null {
+  if (kind === "admin") return null;
+  if (owners > 1) return <span class="muted">{plural(owners, "owner")}</span>;
+  return (
+    <>
+      <UserText text={briefOwner(owner)} />
+      <div class="muted">{pastClientText(client)}</div>
+    </>
+  );
+}
+
+function lockCell(
+  { kind, tenant, db, key, timeMs }: StoredEvent,
+  isPattern: boolean,
+): VNode | null {
   if (kind === "admin") return null;
   if (isShortened(key)) return <UserText text={key} />;
   // The locks of the Redlock ports are recorded in a database of their own, and looked up in database 0.
@@ -76,7 +93,11 @@ function lockCell({ kind, tenant, db, key, timeMs }: StoredEvent): VNode | null 
   const to = Date.now() - timeMs < AROUND_MS ? "" : timeMs + AROUND_MS;
   return (
     <>
-      <LockLink name={name} to={lockHref(name, { from: timeMs - AROUND_MS, to })} />
+      {isPattern ? (
+        <UserText text={patternOf(key)} />
+      ) : (
+        <LockLink name={name} to={lockHref(name, { from: timeMs - AROUND_MS, to })} />
+      )}
       {tenant !== "" && <span class="badge">tenant {tenant}</span>}
     </>
   );

@@ -131,5 +131,7 @@ function GroupedEvents({
     );
   };
   const shown = groups.flatMap(([id, group]) => (id === expanded ? group : group.slice(-1)));
-  return <EventTable events={shown} hasKeys empty={empty} note={note} />;
+  const covered = (event: StoredEvent): readonly StoredEvent[] =>
+    groups.find(([id, group]) => id !== expanded && group.at(-1) === event)?.[1] ?? [];
+  return <EventTable events={shown} hasKeys empty={empty} note={note} covered={covered} />;
 }
