@@ -19,6 +19,8 @@ const NO_IDENTITY =
 const NO_MAJORITY =
   "no majority of the addresses leads to its cluster; remove the others, or set cluster-identity";
 
+const TOO_FEW = "too few of the addresses have answered so far to confirm its cluster";
+
 export interface GuardOwner<Stream extends LinkedStream> {
   /** Returns the link for new streams, which stays open. */
   current(): NodeLink<Stream> | null;
@@ -116,7 +118,12 @@ export class ClusterGuard<Stream extends LinkedStream> {
     const verdict = choice.judge(cluster, configured, learnt);
     if (verdict !== null) return this.#adopt(target, cluster, verdict);
     const isComplete = configured.every((vote) => vote.cluster !== null || vote.isAbsent);
-    if (choice.own === null && isComplete) this.#targets.report(target, NO_MAJORITY);
+    if (choice.own !== null || !isComplete) return;
+    // An address that is only down or slow must not be removed.
+    const isDisputed = configured.some(
+      (vote) => vote.cluster !== null && vote.cluster.identity !== cluster.identity,
+    );
+    this.#targets.report(target, isDisputed ? NO_MAJORITY : TOO_FEW);
   }
 
   /** Returns one vote per address. An address is absent once it has failed or is silent. */

@@ -61,8 +61,12 @@ export function nodeRoutes(routes: FastifyInstance, serving: () => ServingNode |
         const status = await client.call("PAXOS.STATUS");
         if (isErrorReply(status)) return await sendProblem(reply, problemOf(status));
         const replies = new Map<number, unknown>();
-        for (const { node: id } of readStatus(status)?.nodes ?? [])
-          replies.set(id, await client.call("PAXOS.STATUS", "AGENTS", String(id)));
+        // Asking a node that is down would count as an error of this node's clients.
+        for (const { node: id, connected } of readStatus(status)?.nodes ?? [])
+          replies.set(
+            id,
+            connected ? await client.call("PAXOS.STATUS", "AGENTS", String(id)) : null,
+          );
         return fleetOf(replies);
       } finally {
         client.close();
