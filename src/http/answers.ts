@@ -175,6 +175,11 @@ export const me = ofCommand({
         user: text,
         tenant: orNull(text),
         seesAllTenants: { ...flag, description: "True if the user may list and read all tenants" },
+        interventions: {
+          type: "array",
+          items: { type: "string", enum: ["break", "revoke"] },
+          description: "What the user may do to at least some locks",
+        },
       },
       { limits, usage: object("TenantUsage", usage) },
     ),

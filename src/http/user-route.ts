@@ -1,6 +1,7 @@
 /** The route that returns the logged-in user and, for a tenant's user, the tenant's limits and usage. */
 import type { FastifyInstance } from "fastify";
 import { findUser } from "../commands/access/acl-user.ts";
+import { lockBreakSpecs } from "../commands/lock/lock-break.ts";
 import { infoSpec } from "../commands/redis/info.ts";
 import { limitsReply, usageReply } from "../commands/access/tenant.ts";
 import * as answers from "./answers.ts";
@@ -27,6 +28,9 @@ export function userRoute(routes: FastifyInstance, serving: () => ServingNode | 
       user: textOf(name),
       tenant,
       seesAllTenants: seesAllTenants(request, server),
+      interventions: lockBreakSpecs
+        .filter((spec) => user?.access.mayWriteWith(spec) === true)
+        .map((spec) => spec.name.replace("lock.", "")),
     };
     const record = server.tenants.records().find(([each]) => each === tenant)?.[1];
     const maySee =

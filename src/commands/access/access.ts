@@ -134,6 +134,11 @@ export class Access implements SessionAccess {
     return this.text === `${ALL_KEYS} &* +@all`;
   }
 
+  /** True if the user may run this write command on at least some keys. */
+  mayWriteWith(spec: CommandSpec): boolean {
+    return this.#mayCall(spec, [spec.name]) && this.#keys.some(({ writes }) => writes);
+  }
+
   /** Returns the reason why the command is denied, or null if it is allowed. The caller has checked the arity. */
   denial(spec: CommandSpec, args: readonly string[]): Denial | null {
     if (!spec.flags.includes("no_auth") && !this.#mayCall(spec, args)) {

@@ -353,7 +353,7 @@ suite(
             await press("Break");
             await page.getByText(/^Held by thread-1 \(token/).waitFor();
             await page.getByLabel("Reason").pressSequentially("it hangs");
-            await press("Break lock");
+            await page.keyboard.press("Enter");
             await page.getByText("No locks found.").waitFor();
             assert.match(JSON.stringify([await redis.call("LOCK.INFO", "job")]), "it hangs");
             await redis.call("SELECT", 0);
@@ -636,7 +636,11 @@ suite(
         await stage.page(
           "#/locks?search=guarded",
           async (page) => {
+            await link(page, "guarded").waitFor();
+            assert.is(await page.getByRole("button", { name: /^(Break|Revoke)$/ }).count(), 0);
+            await redis.call("ACL", "SETUSER", "reader", "+lock.break");
             await button(page, "Break").click();
+            await redis.call("ACL", "SETUSER", "reader", "-lock.break");
             await button(page, "Break lock").click();
             await page.getByRole("alert").getByText("lock.break").waitFor();
             await button(page, "Cancel").click();

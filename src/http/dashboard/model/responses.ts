@@ -104,6 +104,7 @@ export interface Me extends Partial<Tenant> {
   readonly user: string;
   readonly tenant: string | null;
   readonly seesAllTenants: boolean;
+  readonly interventions: readonly ("break" | "revoke")[];
 }
 
 export interface Activity {

@@ -4,7 +4,7 @@ import { useRef, useState } from "preact/hooks";
 import { ApiError, getLock, intervene } from "../api.ts";
 import { brief, clientText, duration, plural, sentence } from "../model/format.ts";
 import { mayHaveTakenEffect } from "../model/outcome.ts";
-import type { LockDetails, LockName } from "../model/responses.ts";
+import type { LockDetails, LockName, Me } from "../model/responses.ts";
 import { FAST_MS, usePoll } from "../poll.ts";
 import { Staleness } from "./card.tsx";
 import { Dialog } from "./dialog.tsx";
@@ -21,30 +21,25 @@ const CONSEQUENCES = {
     "Holders that listen for revocations are asked to release the lock. They keep it until they release it or their lease expires.",
 } as const;
 
-export function InterveneButtons({
-  name,
-  ask,
-}: {
+interface ButtonsProps {
   readonly name: LockName;
+  readonly me: Me | undefined;
   readonly ask: (intent: Intent) => void;
-}): VNode {
+}
+
+export function InterveneButtons({ name, me, ask }: ButtonsProps): VNode {
+  const verbs = (["revoke", "break"] as const).filter((verb) => me?.interventions.includes(verb));
   return (
     <div class="buttons">
-      <button
-        onClick={() => {
-          ask({ verb: "revoke", name });
-        }}
-      >
-        Revoke
-      </button>
-      <button
-        class="danger"
-        onClick={() => {
-          ask({ verb: "break", name });
-        }}
-      >
-        Break
-      </button>
+      {verbs.map((verb) => (
+        <button
+          key={verb}
+          class={verb === "break" ? "danger" : undefined}
+          onClick={() => ask({ verb, name })}
+        >
+          {sentence(verb)}
+        </button>
+      ))}
     </div>
   );
 }
@@ -89,7 +84,12 @@ export function InterveneDialog({ intent: { verb, name }, onDone, onClose }: Pro
   return (
     <Dialog title={`${sentence(verb)} ${brief(name.key)}${where}?`} onClose={onClose}>
       {(close) => (
-        <>
+        <form
+          onSubmit={(event) => {
+            event.preventDefault();
+            void send(close);
+          }}
+        >
           <p class="note">
             {lock.data === undefined ? "Checking the current holder…" : holdersText(lock.data)}
           </p>
@@ -116,18 +116,14 @@ export function InterveneDialog({ intent: { verb, name }, onDone, onClose }: Pro
             </p>
           )}
           <div class="buttons">
-            <button autofocus onClick={close}>
+            <button type="button" autofocus onClick={close}>
               Cancel
             </button>
-            <button
-              class="danger solid"
-              disabled={isSending || !isHeld}
-              onClick={() => void send(close)}
-            >
+            <button class="danger solid" disabled={isSending || !isHeld}>
               {sentence(verb)} lock
             </button>
           </div>
-        </>
+        </form>
       )}
     </Dialog>
   );

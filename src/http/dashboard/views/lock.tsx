@@ -42,7 +42,7 @@ export function LockPage({
           <span class="badge">database {name.db}</span>
         )}
         {tenant !== "" && <span class="badge">tenant {tenant}</span>}
-        {isHeld && <InterveneButtons name={name} ask={setIntent} />}
+        {isHeld && <InterveneButtons name={name} me={me.data} ask={setIntent} />}
       </div>
       {!isConfined && <OtherLocks name={name} />}
       {!isConfined && data === null && me.data?.seesAllTenants === false && (

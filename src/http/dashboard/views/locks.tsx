@@ -71,7 +71,7 @@ export function LocksPage({ context }: { readonly context: Context }): VNode {
     },
   };
   const table = (rows: readonly ListedLock[], empty: string): VNode => (
-    <LockTable rows={rows} tenant={tenant} order={order} empty={empty} ask={setIntent} />
+    <LockTable rows={rows} context={context} order={order} empty={empty} ask={setIntent} />
   );
   const progress = partial.subject === subject && (
     <>
@@ -236,13 +236,13 @@ function Coverage({
 
 interface TableProps {
   readonly rows: readonly ListedLock[];
-  readonly tenant: string;
+  readonly context: Context;
   readonly order: Order;
   readonly empty: string;
   readonly ask: (intent: Intent) => void;
 }
 
-function LockTable({ rows, tenant, order, empty, ask }: TableProps): VNode {
+function LockTable({ rows, context: { tenant, me }, order, empty, ask }: TableProps): VNode {
   return (
     <Table
       rows={rows}
@@ -302,7 +302,9 @@ function LockTable({ rows, tenant, order, empty, ask }: TableProps): VNode {
           title: "Actions",
           kind: "actions",
           cell: ({ db, key, holders, tenant: own = tenant }) =>
-            holders.length > 0 && <InterveneButtons name={{ tenant: own, db, key }} ask={ask} />,
+            holders.length > 0 && (
+              <InterveneButtons name={{ tenant: own, db, key }} me={me.data} ask={ask} />
+            ),
         },
       ]}
     />
