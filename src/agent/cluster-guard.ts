@@ -19,7 +19,7 @@ const NO_IDENTITY =
 const NO_MAJORITY =
   "no majority of the addresses leads to its cluster; remove the others, or set cluster-identity";
 
-const TOO_FEW = "too few of the addresses have answered so far to confirm its cluster";
+const TOO_FEW = "no majority of the addresses has answered yet to confirm its cluster";
 
 export interface GuardOwner<Stream extends LinkedStream> {
   /** Returns the link for new streams, which stays open. */

@@ -75,6 +75,7 @@ suite("agent: the first cluster", (test) => {
 
       assert.is(used(agent), expected);
       assert.is(JSON.stringify(agent.log).includes("no majority"), expected === null);
+      assert.not.match(JSON.stringify(agent.log), "remove");
     }
   });
 

@@ -4,6 +4,7 @@
 import { readFile } from "node:fs/promises";
 import type { Locator, Page } from "playwright-core";
 import * as assert from "uvu/assert";
+import type { HistoryAnswer } from "../../../src/base/history-query.ts";
 import type { ClusterPoint } from "../../../src/http/trend-points.ts";
 import { taken } from "../../support/moves.ts";
 import { withPaxlock } from "../../support/paxlock-process.ts";
@@ -263,10 +264,10 @@ suite(
         await until("the events are stored", async () => {
           const query = "tenant=audit&key=Job[1]&count=1000";
           const response = await fetch(`${stage.origin}/v1/history?${query}`);
-          const { events, cursor } = await response.json();
-          if (!cursor || events.at(-1).kind !== "released") return false;
+          const { events, cursor } = (await response.json()) as HistoryAnswer;
+          if (!cursor || events.at(-1)?.kind !== "released") return false;
           const rest = await fetch(`${stage.origin}/v1/history?${query}&cursor=${cursor}`);
-          return (await rest.json()).events.length === 2;
+          return ((await rest.json()) as HistoryAnswer).events.length === 2;
         });
         await stage.page("#/locks", async (page) => {
           await page.getByLabel("Name or pattern").fill(" Job[1] ");
