@@ -79,12 +79,12 @@ interface Implementation<Shape> {
   readonly extraKey?: (operation: Shape) => string | null;
   /** Replaces the derived encoding, for a released format that is not a plain sequence of fields. */
   readonly codec?: Codec<Shape>;
-  /** A second encoding with its own code, used when a field was added after the operation's first release. */
-  readonly variant?: {
+  /** Further encodings, for fields that were added after the operation's first release. The first match is used. */
+  readonly variants?: readonly {
     readonly code: number;
     readonly isUsed: (operation: Shape) => boolean;
     readonly fields: Fields;
-  };
+  }[];
 }
 
 /** A row of the operation table. All rows have the same properties, so that lookups stay monomorphic. */
@@ -130,24 +130,28 @@ function createDefinition<Shape>(
   { kind, code, fields }: Layout<string, Fields>,
   row: Implementation<Shape>,
 ): Definition<Shape> {
-  const { variant, isValid, limitError, isOverAllKeys = false } = row;
+  const { isValid, limitError, isOverAllKeys = false } = row;
   const record = recordOf(fields, kind) as RecordField<Shape>;
   const codec = validated(row.codec ?? record, isValid);
-  const variantCodec =
-    variant === undefined
-      ? codec
-      : validated(recordOf(variant.fields, kind) as RecordField<Shape>, isValid);
+  const variants = (row.variants ?? []).map((variant) => ({
+    ...variant,
+    codec: validated(recordOf(variant.fields, kind) as RecordField<Shape>, isValid),
+  }));
   const readers = new Map([[code, codec.read]]);
-  if (variant !== undefined) readers.set(variant.code, variantCodec.read);
+  for (const variant of variants) readers.set(variant.code, variant.codec.read);
   return {
     kind,
     fields,
     readers,
     isOverAllKeys,
     write(writer, operation) {
-      const isVariant = variant?.isUsed(operation) === true;
-      writer.u8(isVariant ? variant.code : code);
-      (isVariant ? variantCodec : codec).write(writer, operation);
+      for (const variant of variants) {
+        if (!variant.isUsed(operation)) continue;
+        writer.u8(variant.code);
+        return variant.codec.write(writer, operation);
+      }
+      writer.u8(code);
+      codec.write(writer, operation);
     },
     size: record.size,
     keys: row.keys ?? record.keysOf,
