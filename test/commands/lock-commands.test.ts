@@ -267,6 +267,7 @@ const VECTORS: readonly (readonly [string, unknown])[] = [
   // LOCK.RENEW
   ["lock.renew k o 1000", renew()],
   ["lock.renew k o 1000 token 12", renew({ token: "12" })],
+  ["lock.renew k o 1000 data x", renew({ data: "x" })],
   ["lock.renew k o 0", renew({ ttlMs: 0 })],
   ["lock.renew k o -1", invalid("lock.renew")],
   ["lock.renew k o 4503599627370497", invalid("lock.renew")],

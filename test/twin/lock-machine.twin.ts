@@ -1029,13 +1029,23 @@ export class LockMachineTwin {
     return 1;
   }
 
-  #renew({ db, key: name, owner, ttlMs, token: wanted, sequence }: Of<"lock-renew">): Expected {
+  #renew({
+    db,
+    key: name,
+    owner,
+    ttlMs,
+    token: wanted,
+    sequence,
+    data,
+  }: Of<"lock-renew">): Expected {
     const key = this.#store.find(db, name);
     const holder = this.#holder(db, name, owner, wanted);
     if (key === undefined || holder === undefined) return null;
     if (ttlMs === 0 && !holder.boundWhenConfirmed) return REFUSED;
     if (this.#isTooLong({ db, ttlMs }, name)) return OVER_MAX_TTL;
     if (this.#isEnding(holder)) return HOLD_ENDING;
+    if (data !== undefined && holder.session === "") return REFUSED;
+    holder.data = data ?? holder.data;
     const ends = [holder.deadlineMs, this.#leaseEnd({ db, ttlMs }, name)] as const;
     // Renewing one of several reentrant holds must not shorten the lease that the others rely on.
     if (holder.holds === 1) holder.deadlineMs = ends[1];

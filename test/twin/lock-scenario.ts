@@ -327,7 +327,9 @@ function setOptions(_: World, choices: Choices): Operation {
 function renew(world: World, choices: Choices): Operation {
   const { where, owner } = someHolder(world, choices);
   const ttlMs = choices.pick([...LEASES_MS, 0]);
-  return { kind: "lock-renew", ...where, owner, ttlMs, token: someToken(world, choices, where) };
+  const token = someToken(world, choices, where);
+  const data = world.requests % 3 === 0 ? { data: "new".repeat(world.requests % 4) } : {};
+  return { kind: "lock-renew", ...where, owner, ttlMs, token, ...data };
 }
 
 /** A request of a new or known acquisition. Its number is usually the next one, and sometimes late or ahead. */

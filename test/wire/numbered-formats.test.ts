@@ -1,6 +1,7 @@
 /** Golden bytes of numbered lock requests, of breaks that name a token, and of the row of an acquisition. */
 import * as assert from "uvu/assert";
 import type { Operation } from "../../src/machine/operation.ts";
+import { levelOf } from "../../src/machine/operations/table.ts";
 import { decodeEntry, encodeEntry } from "../../src/wire/entry-codec.ts";
 import { decodeStateRow, encodeStateRow } from "../../src/wire/state-codec.ts";
 import { asking, askingAll } from "../machine/locks/lock-rig.ts";
@@ -30,6 +31,17 @@ suite("wire/numbered formats", (test) => {
 
     assert.equal(decodeEntry(bytes), entry);
     assert.equal([...encodeEntry(entry)], [...bytes]);
+  });
+
+  test("renewals with data match their golden bytes, and need their feature level", () => {
+    const renewals: readonly Operation[] = [
+      { kind: "lock-renew", ...HOLD, ttlMs: 30_000, data: "" },
+      { kind: "lock-renew", ...HOLD, ttlMs: 30_000, data: "10.0.0.1", sequence },
+    ];
+    const entry = localEntry({ level: 18, nowMs: 1, wallMs: 2, operations: renewals });
+
+    assert.equal(decodeEntry(golden("numbered-v1/renewal-data", () => encodeEntry(entry))), entry);
+    assert.equal(renewals.map(levelOf), [18, 18]);
   });
 
   test("the state row of a numbered acquisition matches its golden bytes", () => {

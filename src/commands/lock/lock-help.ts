@@ -32,7 +32,7 @@ export const HELP_LINES: readonly string[] = [
   "    Return the waiters of a lock in queue order.",
   "LOCK.RELEASE <key> <owner> [TOKEN <token>] [ALL] [WITHDRAW [KEEP <token>]] [SEQ <id> <number>]",
   "    Release one hold, or every hold with ALL. Return 1, or 0 if the owner does not hold the lock.",
-  "LOCK.RENEW <key> <owner> <ttl-ms> [TOKEN <token>] [SEQ <id> <number>]",
+  "LOCK.RENEW <key> <owner> <ttl-ms> [TOKEN <token>] [DATA <data>] [SEQ <id> <number>]",
   "    Set a new lease. Return the token and remaining lease, or nil if the owner does not hold the lock.",
   "LOCK.REVOKE <key> [TOKEN <token>] [REASON <reason>]",
   "    Ask the holders to release a lock. Return the number of holders.",

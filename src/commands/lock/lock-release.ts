@@ -2,6 +2,7 @@
 import { EXPIRE_MS_MAX } from "../../base/limits.ts";
 import { parseInteger } from "../arguments.ts";
 import * as errors from "../error-replies.ts";
+import { DATA } from "./lock-acquire-options.ts";
 import {
   OWNER,
   parseSequence,
@@ -26,7 +27,7 @@ const NUMBERED_RELEASE_OPTIONS = [
   ["keep", 1],
 ] as const;
 const RENEW_OPTIONS = [["token", 1]] as const;
-const NUMBERED_RENEW_OPTIONS = [...RENEW_OPTIONS, ["seq", 2]] as const;
+const NUMBERED_RENEW_OPTIONS = [...RENEW_OPTIONS, ["seq", 2], ["data", 1]] as const;
 
 function parseRelease(args: readonly string[], db: number, inScript = false): Parsed {
   const given = readOptions(args, 3, inScript ? RELEASE_OPTIONS : NUMBERED_RELEASE_OPTIONS);
@@ -63,6 +64,8 @@ function parseRenew(args: readonly string[], db: number, inScript = false): Pars
     ttlMs: Number(ttlMs),
     token: wanted ?? "",
   } as const;
+  const data = given.get("data");
+  if (data !== undefined) Object.assign(operation, { data });
   const sequence = parseSequence(given);
   if (sequence === undefined) return operation;
   return "kind" in sequence ? sequence : Object.assign(operation, { sequence });
@@ -99,9 +102,9 @@ export const lockReleaseSpecs: readonly CommandSpec[] = [
     arity: -4,
     keySpecs: [keyAt(1, ["RW", "access", "update"])],
     summary:
-      "Sets a new lease. Returns the token and remaining lease, or nil if the owner no longer holds the lock",
+      "Sets a new lease. DATA also replaces the holder's data, except in a script. Returns the token and remaining lease, or nil if the owner no longer holds the lock",
     complexity: "O(1)",
-    arguments: [KEY, OWNER, TTL, TOKEN, SEQUENCE],
+    arguments: [KEY, OWNER, TTL, TOKEN, DATA, SEQUENCE],
     parse: parseRenew,
   },
 ];

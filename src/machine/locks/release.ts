@@ -1,9 +1,15 @@
 /** Applies LOCK.RELEASE, LOCK.RENEW, LOCK.BREAK, LOCK.REVOKE and LOCK.SETOPTIONS, and withdraws requests. */
-import type { Reply } from "../../base/reply.ts";
+import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { holderSteps } from "../keyspace/command-steps.ts";
 import { OK } from "../../base/reply.ts";
 import { LOCK_RECORD_OVERHEAD_BYTES } from "../../base/limits.ts";
-import { ENDLESS_RENEWAL, HOLD_ENDING, leaseTooLong, WRONG_TYPE } from "../error-replies.ts";
+import {
+  DATA_WITHOUT_HOLDER,
+  ENDLESS_RENEWAL,
+  HOLD_ENDING,
+  leaseTooLong,
+  WRONG_TYPE,
+} from "../error-replies.ts";
 import type { Hash } from "../keyspace/hash.ts";
 import type { Item } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
@@ -67,9 +73,23 @@ export function release(keyspace: Keyspace, operation: LockReleaseOperation): Re
   return 1;
 }
 
+function replaceData(
+  { limits, locks }: Keyspace,
+  { item, holder }: Grant,
+  data: string,
+): ErrorReply | null {
+  if (holder === null || holder.session === "") return DATA_WITHOUT_HOLDER;
+  const bytes = data.length - holder.data.length;
+  const error = limits.checkGrowth(bytes) ?? limits.checkTenant(item.db, { keys: 0, bytes });
+  if (error !== null) return error;
+  locks.holders.setClientInfo(holder, { session: holder.session, address: holder.address, data });
+  locks.touch(holder.lock);
+  return null;
+}
+
 /** LOCK.RENEW: returns the token and the remaining time, or nil if the owner does not hold the lock. */
 export function renew(keyspace: Keyspace, operation: LockRenewOperation): Reply {
-  const { ttlMs } = operation;
+  const { ttlMs, data } = operation;
   const grant = findGrant(keyspace, operation);
   if (grant === null || isStrayString(keyspace, grant.item)) return null;
   const { item, holder } = grant;
@@ -79,6 +99,8 @@ export function renew(keyspace: Keyspace, operation: LockRenewOperation): Reply 
   const error = checkTenantLease(keyspace, operation);
   if (error !== null) return error;
   if (isHoldEnding(holder)) return HOLD_ENDING;
+  const dataError = data === undefined ? null : replaceData(keyspace, grant, data);
+  if (dataError !== null) return dataError;
   const wanted = keyspace.locks.leaseEnd(lock, ttlMs);
   const before = deadlineOfGrant(grant);
   // With several reentrant holds, a renewal must not shorten the lease that the others rely on.

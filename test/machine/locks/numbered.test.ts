@@ -71,6 +71,19 @@ suite("machine/locks/numbered", (test) => {
     assert.is(rig.info("k", "mode"), "exclusive");
   });
 
+  test("a renewal replaces the data and keeps the token, unless it is late", () => {
+    const rig = new LockRig();
+    const token = tokenOf(rig.acquire("k", "a", { data: "first", ...seq("x", 1) }));
+    const proclaim = (number: number, data: string): Reply =>
+      rig.apply({ ...renew("x", number, 1_000), data } as Operation);
+
+    assert.is(tokenOf(proclaim(3, "third")), token);
+    assertStale(proclaim(2, "second"));
+    rig.apply(renew("x", 4, 1_000));
+
+    assert.is(holder(rig, "data"), "third");
+  });
+
   test("a request that names the token downgrades from any connection", () => {
     const rig = new LockRig();
     const shared = tokenOf(rig.acquire("k", "a", { ...SHARED, ...seq("x", 1) }));
@@ -278,11 +291,12 @@ suite("machine/locks/numbered", (test) => {
     assert.equal([rig.who("k"), rig.info("k", "revoke")], ["b < ", null]);
   });
 
-  test("a script gets a syntax error for SEQ", () => {
+  test("a script gets a syntax error for SEQ, and for DATA in a renewal", () => {
     const lines = [
       "lock.acquire k a 1 seq x 1",
       "lock.acquireall 1 k a 1 seq x 1",
       "lock.renew k a 1 seq x 1",
+      "lock.renew k a 1 data x",
       "lock.release k a withdraw seq x 1",
     ] as const;
     for (const line of lines) {
