@@ -6,32 +6,48 @@ import asyncio
 import sys
 from typing import Any
 
-from driver import ERRORS, check, enable_priorities, report, report_grant, report_leader, request, tls_options
-from paxlock import Lock, Paxlock
+from driver import POLL, check, configure, report, report_grant, report_leader, reporting, request, tls_options
+from paxlock import AsyncLock, Paxlock
 
 
-async def work(job: str, lock: Lock, inbox: asyncio.Queue[str]) -> None:
-    while await inbox.get() == "check":
-        check(job, lock)
+async def work(job: str, lock: AsyncLock, inbox: asyncio.Queue[list[str]]) -> None:
+    while (words := await inbox.get())[0] != "release":
+        if words[0] == "check":
+            check(job, lock)
+            continue
+        with reporting(job, "proclaimed", "done"):
+            await lock.proclaim(words[1])
 
 
-async def hold(job: str, manager: Any, inbox: asyncio.Queue[str]) -> None:
+async def watch(job: str, lock: AsyncLock) -> None:
+    while not lock.revoked.is_set():
+        await asyncio.sleep(POLL)
+    report(job, "revoked")
+
+
+async def hold(job: str, manager: Any, inbox: asyncio.Queue[list[str]]) -> None:
     try:
-        async with manager as lock:
-            report_grant(job, lock)
-            try:
-                await work(job, lock, inbox)
-            except asyncio.CancelledError:
-                if lock.lost.is_set():
-                    report(job, "notified")
-                    await work(job, lock, inbox)
-                raise
-        report(job, "ended released")
+        with reporting(job, "ended", "released"):
+            async with manager as lock:
+                report_grant(job, lock)
+                watcher = asyncio.create_task(watch(job, lock))
+                worker = asyncio.create_task(work(job, lock, inbox))
+                try:
+                    await asyncio.shield(worker)
+                except asyncio.CancelledError:
+                    if lock.lost.is_set():
+                        report(job, "notified")
+                        await worker
+                    raise
+                finally:
+                    watcher.cancel()
     except asyncio.CancelledError:
         report(job, "ended cancelled")
-    except Exception as error:
-        report(job, f"failed {error}")
-        report(job, f"ended {ERRORS.get(type(error), error)}")
+
+
+async def close(job: str, client: Paxlock) -> None:
+    with reporting(job, "ended", "done"):
+        await client.async_close()
 
 
 async def observe(job: str, client: Paxlock, key: str) -> None:
@@ -44,7 +60,7 @@ async def observe(job: str, client: Paxlock, key: str) -> None:
 
 async def main() -> None:
     clients: dict[str, Paxlock] = {}
-    inboxes: dict[str, asyncio.Queue[str]] = {}
+    inboxes: dict[str, asyncio.Queue[list[str]]] = {}
     tasks: dict[str, asyncio.Task[None]] = {}
     options: dict[str, str] = {}
     while line := await asyncio.to_thread(sys.stdin.readline):
@@ -58,12 +74,14 @@ async def main() -> None:
             tasks[name] = asyncio.create_task(hold(name, request(clients[args[0]], "async_", *args[1:]), inboxes[name]))
         elif command == "observe":
             tasks[name] = asyncio.create_task(observe(name, clients[args[0]], args[1]))
-        elif command == "priorities":
-            tasks[name] = asyncio.create_task(asyncio.to_thread(enable_priorities, name, clients[args[0]], args[1]))
+        elif command in ("priorities", "limit"):
+            tasks[name] = asyncio.create_task(asyncio.to_thread(configure, name, clients[args[0]], *args[1:]))
+        elif command == "close":
+            tasks[name] = asyncio.create_task(close(name, clients[args[0]]))
         elif command == "cancel":
             tasks[name].cancel()
         else:
-            inboxes[name].put_nowait(command)
+            inboxes[name].put_nowait([command, *args])
 
 
 asyncio.run(main())

@@ -1,8 +1,20 @@
 """Fair, renewed locks, semaphores and leader election with fencing tokens, for the Paxlock lock server."""
 
 from ._client import Paxlock
-from ._errors import LockLost, NotAcquired, Unavailable
-from ._lock import Lock
+from ._errors import Cancelled, Closed, Deadlock, LockLost, NotAcquired, Unavailable
+from ._lock import AsyncLock, BlockingLock, Lock
 from ._observer import Leader
 
-__all__ = ["Leader", "Lock", "LockLost", "NotAcquired", "Paxlock", "Unavailable"]
+__all__ = [
+    "AsyncLock",
+    "BlockingLock",
+    "Cancelled",
+    "Closed",
+    "Deadlock",
+    "Leader",
+    "Lock",
+    "LockLost",
+    "NotAcquired",
+    "Paxlock",
+    "Unavailable",
+]

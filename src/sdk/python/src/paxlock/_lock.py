@@ -1,219 +1,250 @@
-"""One acquisition, from its request to its release. See docs/writing-a-client.md for the rules."""
+"""The lock objects that applications use."""
 
 from __future__ import annotations
 
 import asyncio
-import os
+import functools
+import inspect
+import logging
 import threading
-import time
-import uuid
-from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
+from collections.abc import Callable, Coroutine
 from concurrent import futures
-from contextlib import asynccontextmanager, contextmanager, suppress
-from typing import Any
+from typing import Any, TypeVar, cast
 
-import redis
+from ._acquisition import RELEASE_TIME, Acquisition, Terms
+from ._core import Core
+from ._errors import Cancelled, Closed, NotAcquired
 
-from ._errors import LockLost, NotAcquired, Unavailable
-from ._nodes import Nodes
-from ._requester import REQUEST_TIME, Requester, log
-from ._threads import in_thread
+Function = TypeVar("Function", bound=Callable[..., Any])
 
-_RELEASE_TIME = 5
 _WITHDRAW_TIME = 0.1  # After an error, a slower withdrawal continues in the background.
-_GONE = "the lock was broken or has expired"
 
 
 class Lock:
-    """A held lock, permit or leadership. Send `token` with every write. The event `lost` is set when it is lost.
+    """One acquisition of a lock, permit or leadership. Send `token` with every write.
 
-    `tokens` has the token of each key. `key` and `token` are those of the first.
+    The event `lost` is set when it is lost. `tokens` has the token of each key. `key` and `token` are the first key's.
     """
 
-    def __init__(
-        self, nodes: Nodes, ttl: float, keys: str | Iterable[str], options: Sequence[Any], candidate: str | None = None
-    ) -> None:
-        is_several = isinstance(keys, Iterable) and not isinstance(keys, (str, bytes, bytearray, memoryview))
-        self._keys: list[Any] = list(dict.fromkeys(keys)) if is_several else [keys]
-        if not self._keys:
-            raise ValueError("pass at least one key")
-        self.key: str = self._keys[0]
+    def __init__(self, core: Callable[[], Core], terms: Terms) -> None:
+        self.key: str = terms.keys[0]
         self.token = 0
         self.tokens: dict[str, int] = {}
-        self._tokens: dict[str, int] = {}
         self.lost = threading.Event()
-        self._name = ", ".join(map(str, self._keys))
-        # Observers in every language remove this suffix from a candidate's name.
-        self._owner = ("" if candidate is None else f"{candidate}:") + uuid.uuid4().hex
-        self._requester = Requester(nodes, self.key, self._owner)
-        self._ttl, self._ttl_ms, self._options = ttl, round(ttl * 1000), options
-        self._deadline = 0.0
-        self._mutex = threading.RLock()
-        self._ended = threading.Event()
-        self._reason = ""
-        self._is_logged = threading.Lock()
+        self._core, self._terms = core, terms
+        self._acquisition: Acquisition | None = None
+        self._unused = threading.Lock()
+        self._is_cancelled = False
+
+    @property
+    def revoked(self) -> threading.Event:
+        """Is set when another client asks the holder to release the lock. The lock stays held."""
+        return self._held().watch_revocation()
 
     def check(self) -> None:
         """Raises LockLost unless the lock is held. Call it before a step that cannot be undone."""
-        if not self._is_held():
-            raise LockLost(f"{self._name}: {self._reason}")
+        self._held().check()
 
-    @contextmanager
-    def _hold(self, wait: float) -> Iterator[Lock]:
-        pid = os.getpid()
-        self._acquire(wait)
-        try:
-            in_thread(self._watch_deadline)
-            yield self
-        finally:
-            if os.getpid() == pid:  # A forked child must not release its parent's lock.
-                self._release()
+    def cancel(self) -> bool:
+        """Makes a current or later wait raise Cancelled, from any thread. Returns False if it is too late."""
+        self._is_cancelled = True
+        return self._acquisition is None or self._acquisition.give_up(Cancelled(f"{self.key}: the wait was cancelled"))
+
+    def _held(self) -> Acquisition:
+        if self._acquisition is None or not self._acquisition.is_handed_out:
+            raise RuntimeError(f"{self.key} was not acquired: use `with`, `async with` or acquire()")
+        return self._acquisition
+
+    def _new(self, is_block: bool) -> Acquisition:
+        if not self._unused.acquire(blocking=False):
+            raise RuntimeError(f"a lock object is for one acquisition: ask the client for {self.key} again")
+        self._acquisition = Acquisition(self._core(), self._terms, self.lost, is_block)
+        if self._is_cancelled:
+            self.cancel()
+        return self._acquisition
+
+    def _take(self, acquisition: Acquisition) -> None:
+        acquisition.hand_out()
+        self.tokens = {key: int(acquisition.tokens[name]) for key, name in zip(self._terms.keys, acquisition.keys)}
+        self.token = self.tokens[self.key]
+
+    def _proclaim(self, data: str) -> futures.Future[None]:
+        acquisition = self._held()
+        if acquisition.core.is_closed:
+            raise Closed
+        acquisition.check()
+        return acquisition.core.loop.spawn(acquisition.proclaim(data))
+
+    def _raise_if_lost(self) -> None:
         if self.lost.is_set():
             self.check()
 
-    @asynccontextmanager
-    async def _hold_async(self, wait: float) -> AsyncIterator[Lock]:
-        await self._acquire_async(wait)
-        task: Any = asyncio.current_task()
-        is_inside, interrupted, is_own_cancellation = True, False, False
+    def _decorate_async(self, function: Function) -> Function:
+        @functools.wraps(function)
+        async def locked(*args: Any, **kwargs: Any) -> Any:
+            async with AsyncLock(self._core, self._terms):
+                return await function(*args, **kwargs)
 
-        def interrupt(_: object) -> None:
-            nonlocal interrupted
-            interrupted = is_inside and task.cancel()
+        return cast(Function, locked)
 
+
+class BlockingLock(Lock):
+    """Use it in a `with` statement, as a decorator, or through `acquire` and `release`."""
+
+    def acquire(self) -> BlockingLock:
+        """Waits for the lock, and renews it until `release`. Raises NotAcquired if it is not free in time."""
+        return self._acquire(is_block=False)
+
+    def release(self) -> None:
+        """Releases the lock, from any thread. Raises LockLost if it was lost before."""
+        self._release()
+        self._raise_if_lost()
+
+    def proclaim(self, data: str) -> None:
+        """Replaces the data that observers see. The token stays the same."""
+        self._proclaim(data).result()
+
+    def __enter__(self) -> BlockingLock:
+        return self._acquire(is_block=True)
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        self._release()
+        if kind is None:
+            self._raise_if_lost()
+
+    def __call__(self, function: Function) -> Function:
+        """Acquires the lock anew for each call of a function or coroutine function."""
+        if inspect.iscoroutinefunction(function):
+            return self._decorate_async(function)
+        message = f"{function!r} would run after the release of its lock: use `with` or `async with` inside it"
+        if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+            raise TypeError(message)
+
+        @functools.wraps(function)
+        def locked(*args: Any, **kwargs: Any) -> Any:
+            with BlockingLock(self._core, self._terms):
+                result = function(*args, **kwargs)
+            body = getattr(result, "gen", result) if type(result).__module__ == "contextlib" else result
+            if inspect.iscoroutine(body):
+                body.close()
+            elif not (inspect.isgenerator(body) or inspect.isasyncgen(body)):
+                return result
+            raise TypeError(message)
+
+        return cast(Function, locked)
+
+    def _acquire(self, is_block: bool) -> BlockingLock:
+        acquisition = self._new(is_block)
         try:
-            watch = asyncio.wrap_future(in_thread(self._watch_deadline))
-            watch.add_done_callback(interrupt)
-            try:
-                yield self
-            finally:
-                is_inside = False
-                watch.cancel()
-                # Before Python 3.11, a task does not count its cancellations.
-                is_own_cancellation = interrupted and not (hasattr(task, "uncancel") and task.uncancel())
-        except asyncio.CancelledError:
-            if not is_own_cancellation:
-                raise
-        finally:
-            await asyncio.wrap_future(in_thread(self._release, must_run=True))
-        if self.lost.is_set():
-            self.check()
-
-    def _is_held(self) -> bool:
-        if time.monotonic() >= self._deadline:
-            self._end("the lease could not be renewed in time")
-        with self._mutex:  # Waits until `lost` is set too.
-            return not self._ended.is_set()
-
-    def _end(self, reason: str, is_loss: bool = True) -> None:
-        with self._mutex:
-            if self._ended.is_set():
-                return
-            self._reason = reason
-            self._ended.set()
-            self._requester.stop()
-            if is_loss:
-                self.lost.set()
-
-    def _log_loss(self) -> None:
-        """Never runs in the thread that reports the loss to asyncio, which a slow log handler would delay."""
-        if self.lost.is_set() and self._is_logged.acquire(blocking=False):
-            log.warning("lost the lock %r: %s", self._name, self._reason)
-
-    def _acquire(self, wait: float) -> None:
-        if not wait >= 0:
-            raise ValueError("wait must be 0 or more")
-        end = time.monotonic() + wait
-        limit = end + REQUEST_TIME
-        try:
-            while True:
-                if self._request(limit, end):
-                    # The grant may have happened at any time during the wait.
-                    is_fresh = self._deadline - time.monotonic() > self._ttl * 2 / 3
-                    while not is_fresh and self._renew(limit):
-                        is_fresh = self._deadline > time.monotonic()  # A reply can outlast its lease.
-                    if is_fresh:
-                        in_thread(self._keep_renewing)
-                        return
-                    if len(self._keys) > 1:  # Waiting with some of the keys could cause a deadlock.
-                        self._withdraw(limit, is_cleanup=False)
-                if time.monotonic() >= end:
-                    raise NotAcquired(f"{self._name} was not free within {wait} s")
+            if request := acquisition.start(may_block=True):
+                request.result()
+            self._take(acquisition)
         except BaseException as error:
-            self._end("the request was withdrawn", is_loss=False)
-            is_refused = isinstance(error, NotAcquired)
-            if self._requester.number > 1 or not is_refused:  # Only a single refused attempt leaves no doubt.
-                withdrawal = in_thread(self._withdraw, time.monotonic() + _RELEASE_TIME, must_run=True)
-                futures.wait([withdrawal], _RELEASE_TIME if is_refused else _WITHDRAW_TIME)
-            raise
-
-    async def _acquire_async(self, wait: float) -> None:
-        acquisition = in_thread(self._acquire, wait)
-
-        def undo() -> None:
-            if acquisition.exception() is None:  # The grant came before the cancellation.
+            if not acquisition.give_up(error):
                 self._release()
-
-        try:
-            await asyncio.wrap_future(acquisition)
-        except asyncio.CancelledError:
-            self._end("the request was cancelled", is_loss=False)
-            with suppress(asyncio.TimeoutError, redis.RedisError):
-                await asyncio.wait_for(asyncio.wrap_future(in_thread(undo)), _WITHDRAW_TIME)
+            elif acquisition.cleanup is not None:
+                futures.wait([acquisition.cleanup], _cleanup_time(error))
             raise
-
-    def _request(self, limit: float, end: float) -> bool:
-        keys = self._keys
-        head = ["LOCK.ACQUIREALL", len(keys)] if len(keys) > 1 else ["LOCK.ACQUIRE"]
-        command = [*head, *keys, self._owner, self._ttl_ms, *self._options]
-        [grant], attempt = self._requester.send(limit, command, wait_until=end)
-        if grant is None:
-            return False
-        tokens = [token for _, token in grant[0]] if len(keys) > 1 else [grant[0]]
-        self._tokens = dict(zip(keys, map(int, tokens)))
-        self.token, self.tokens = int(tokens[0]), dict(self._tokens)
-        self._accept(grant[1], attempt.sent)
-        return True
-
-    def _accept(self, remaining_ms: int, sent: float) -> None:
-        self._deadline = sent + (remaining_ms * 0.99 - 2) / 1000  # Allows for drift and rounding.
-
-    def _renew(self, limit: float) -> bool:
-        commands = (["LOCK.RENEW", key, self._owner, self._ttl_ms, "TOKEN", self._tokens[key]] for key in self._keys)
-        replies, attempt = self._requester.send(limit, *commands)
-        if None in replies:
-            return False
-        self._accept(min(reply[1] for reply in replies), attempt.sent)
-        return True
-
-    def _keep_renewing(self) -> None:
-        try:
-            while not self._ended.wait(self._deadline - time.monotonic() - self._ttl * 2 / 3):
-                if self._is_held() and not self._renew(self._deadline):
-                    self._end(_GONE)
-        except Exception as error:
-            self._end(f"the renewal failed: {error}")
-        if not self._is_held():
-            self._log_loss()
-
-    def _watch_deadline(self) -> None:
-        while self._is_held():
-            self._ended.wait(self._deadline - time.monotonic())
+        return self
 
     def _release(self) -> None:
-        was_held = self._is_held()
-        self._end("the lock was released", is_loss=False)
-        with suppress(Unavailable):  # The lease then expires.
-            limit = time.monotonic() + _RELEASE_TIME
-            commands = (["LOCK.RELEASE", key, self._owner, "TOKEN", self._tokens[key]] for key in self._keys)
-            replies, attempt = self._requester.send(limit, *commands, is_cleanup=True)
-            if was_held and 0 in replies and not attempt.is_retry:
-                self._reason = _GONE
-                self.lost.set()
-            if 0 in replies:  # A late attempt may have acquired the lock again, with another token.
-                self._withdraw(limit)
-        self._log_loss()
+        # The loop's thread no longer runs while the interpreter shuts down.
+        if (release := self._held().release(may_block=True)) and futures.wait([release], RELEASE_TIME + 1).done:
+            release.result()
 
-    def _withdraw(self, limit: float, is_cleanup: bool = True) -> None:
-        commands = (["LOCK.RELEASE", key, self._owner, "WITHDRAW"] for key in self._keys)
-        self._requester.send(limit, *commands, is_cleanup=is_cleanup)
+
+class AsyncLock(Lock):
+    """Like BlockingLock, for asyncio. If the lock is lost, an `async with` block is cancelled and raises LockLost."""
+
+    _is_inside = _is_interrupted = False
+
+    async def acquire(self) -> AsyncLock:
+        """Waits for the lock, and renews it until `release`. A loss cancels no task, so use `check`."""
+        await self._acquire(is_block=False)
+        return self
+
+    async def release(self) -> None:
+        """Releases the lock, from any task. Raises LockLost if it was lost before."""
+        await self._release()
+        self._raise_if_lost()
+
+    async def proclaim(self, data: str) -> None:
+        """Replaces the data that observers see. The token stays the same."""
+        await asyncio.wrap_future(self._proclaim(data))
+
+    async def __aenter__(self) -> AsyncLock:
+        task: Any = asyncio.current_task()
+        only_enters = getattr(task.get_coro(), "__name__", "") in ("__aenter__", "enter_async_context")
+        if only_enters and _caller_of_wait_for(task) is None:
+            raise TypeError("a loss could not cancel this block: enter it in the task that does the work")
+        acquisition = await self._acquire(is_block=True)
+        self._is_inside = True
+        task.add_done_callback(self._follow)
+        acquisition.on_loss = functools.partial(task.get_loop().call_soon_threadsafe, self._interrupt)
+        acquisition.signal()
+        return self
+
+    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        acquisition = self._held()
+        task: Any = acquisition.task
+        self._is_inside, acquisition.on_loss = False, None
+        task.remove_done_callback(self._follow)
+        # Before Python 3.11, a task does not count its cancellations.
+        is_own_cancellation = self._is_interrupted and not (hasattr(task, "uncancel") and task.uncancel())
+        await self._release()
+        if kind is None or (is_own_cancellation and issubclass(kind, asyncio.CancelledError)):
+            self._raise_if_lost()
+
+    def __call__(self, function: Function) -> Function:
+        """Acquires the lock anew for each call of a coroutine function."""
+        if not any(map(inspect.iscoroutinefunction, (function, inspect.unwrap(function)))):
+            raise TypeError(f"{function!r} is not a coroutine function: use `async with` inside it, or a blocking lock")
+        return self._decorate_async(function)
+
+    async def _acquire(self, is_block: bool) -> Acquisition:
+        acquisition = self._new(is_block)
+        try:
+            if request := acquisition.start(may_block=False):
+                await asyncio.wrap_future(request)
+            self._take(acquisition)
+        except (Exception, asyncio.CancelledError) as error:
+            if acquisition.give_up(error) and acquisition.cleanup is not None:
+                await asyncio.wait([asyncio.wrap_future(acquisition.cleanup)], timeout=_cleanup_time(error))
+            raise
+        return acquisition
+
+    async def _release(self) -> None:
+        if release := self._held().release(may_block=False):
+            await asyncio.wrap_future(release)
+
+    def _interrupt(self) -> None:
+        task: Any = self._held().task
+        if self._is_inside and not self._is_interrupted:
+            self._is_interrupted = task.cancel()
+
+    def _follow(self, ended: asyncio.Task[Any]) -> None:
+        """Passes the block on to the task in which it continues."""
+        acquisition, caller = self._held(), _caller_of_wait_for(ended)
+        if caller is not None:
+            acquisition.task, self._is_interrupted = caller, False
+            caller.add_done_callback(self._follow)
+            acquisition.signal()
+        elif self._is_inside:
+            message = "the task that entered the lock %r has ended, so a loss cancels nothing: use check()"
+            acquisition.core.loop.log(logging.WARNING, message, acquisition.name)
+
+
+def _cleanup_time(error: BaseException) -> float:
+    """After a refusal, the process may exit next."""
+    return RELEASE_TIME if isinstance(error, NotAcquired) else _WITHDRAW_TIME
+
+
+def _caller_of_wait_for(task: asyncio.Task[Any]) -> asyncio.Task[Any] | None:
+    """Before Python 3.12, `asyncio.wait_for` runs its argument in a task of its own."""
+    for other in asyncio.all_tasks():
+        coroutine: Any = other.get_coro()
+        while isinstance(coroutine, Coroutine) and (frame := getattr(coroutine, "cr_frame", None)):
+            if frame.f_code is asyncio.wait_for.__code__ and frame.f_locals.get("fut") is task:
+                return other
+            coroutine = coroutine.cr_await  # type: ignore[attr-defined]
+    return None

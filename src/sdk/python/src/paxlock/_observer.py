@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from ._errors import Unavailable
-from ._nodes import Nodes
+from ._link import fields
 from ._requester import REQUEST_TIME, Requester
 
 _ROUND = 4  # Only the end of a round reveals a frozen node or a dropped connection.
@@ -25,20 +25,19 @@ class Leader:
 
 
 class Observer:
-    def __init__(self, nodes: Nodes, key: str) -> None:
+    def __init__(self, requester: Requester, key: bytes) -> None:
         self.leader: Leader | None = None
-        self.requester = Requester(nodes, key)
-        self._key, self._version, self._is_first = key, 0, True
+        self._requester, self._key, self._version, self._is_first = requester, key, 0, True
 
-    def advance(self) -> bool:
+    async def advance(self) -> bool:
         """Waits until `leader` has its first or its next value. Returns False once the requester is stopped."""
         while True:
             limit = time.monotonic() + REQUEST_TIME if self._is_first else math.inf
-            command = ["LOCK.WATCH", self._key, self._version, "WAIT", _ROUND * 1000]
+            command = [b"LOCK.WATCH", self._key, b"%d" % self._version, b"WAIT", b"%d" % (_ROUND * 1000)]
             try:
-                [state], _ = self.requester.send(limit, command, blocks=_ROUND if self._version else 0)
+                [state] = (await self._requester.send(limit, [command], blocks=_ROUND if self._version else 0)).replies
             except Unavailable:
-                if self.requester.is_stopped:
+                if self._requester.is_stopped:
                     return False
                 raise
             # After a quiet round, read the state again, because a cluster that was replaced has lower versions.
@@ -49,16 +48,8 @@ class Observer:
 
 
 def _leader_of(info: list[Any] | None) -> Leader | None:
-    holders = _fields(info or []).get("holders")
+    holders = fields(info).get(b"holders")
     if not holders:
         return None
-    holder = _fields(holders[0])
-    return Leader(re.sub(r":[0-9a-f]{32}\Z", "", _text(holder["owner"])), int(holder["token"]), _text(holder["data"]))
-
-
-def _fields(pairs: list[Any]) -> dict[str, Any]:
-    return dict(zip(map(_text, pairs[::2]), pairs[1::2]))
-
-
-def _text(value: bytes | str | None) -> str:
-    return value.decode(errors="replace") if isinstance(value, bytes) else value or ""
+    owner, token, data = (fields(holders[0])[name].decode(errors="replace") for name in (b"owner", b"token", b"data"))
+    return Leader(re.sub(r":[0-9a-f]{32}\Z", "", owner), int(token), data)
