@@ -20,10 +20,19 @@ const STEPS = new Map<string, () => void | Promise<void>>([
 ]);
 
 async function all(): Promise<void> {
+  announce("1/4: checking the types");
   compile("src");
+  announce("2/4: the server");
   await bundlePrograms();
+  announce("3/4: the client");
   await bundleCommonJs();
+  announce("4/4: the dashboard");
   await dashboard();
+}
+
+/** Standard output may belong to a command such as `npm pack --json`. */
+function announce(step: string): void {
+  if (process.env["npm_config_loglevel"] !== "silent") process.stderr.write(`Building ${step}\n`);
 }
 
 async function dashboard(): Promise<void> {
