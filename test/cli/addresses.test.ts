@@ -55,6 +55,21 @@ const MALFORMED = [
 ];
 
 suite("cli/addresses", (test) => {
+  test("without an address, the nodes of a trial cluster in the data directory are tried", async () => {
+    await withTemporaryDirectory((directory) => {
+      const ports = (...argv: string[]): number[] =>
+        target("--dir", directory, ...argv).endpoints.map(({ port }) => port);
+      assert.equal(ports(), [6379]);
+      writeFileSync(join(directory, "local.json"), '{"nodes":3,"port":6379}');
+      assert.equal(ports(), [6379, 6380, 6381]);
+      assert.equal([ports("--port", "6379"), ports("--host", "a")], [[6379], [6379]]);
+      for (const text of ['{"nodes":3,"port":7379}', "damaged"]) {
+        writeFileSync(join(directory, "local.json"), text);
+        assert.equal(ports(), [6379]);
+      }
+    });
+  });
+
   test("a configuration file supplies the addresses and the user, and an override keeps its TLS", async () => {
     await withTemporaryDirectory((directory) => {
       const file = join(directory, "client.conf");

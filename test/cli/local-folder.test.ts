@@ -2,11 +2,10 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import * as assert from "uvu/assert";
+import { LocalFolderError, readLocalCluster } from "../../src/cli/local/local-cluster.ts";
 import {
-  LocalFolderError,
   nodePaths,
   openLocalFolder,
-  readLocalCluster,
   refuseCluster,
   rotateLog,
 } from "../../src/cli/local/local-folder.ts";

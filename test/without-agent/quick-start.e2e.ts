@@ -66,6 +66,12 @@ async function untilShown(terminal: Driver, id: number, state: "up" | "down:"): 
   });
 }
 
+/** `--dir` stands for the checkout's `paxlock-data`. */
+async function showsLock(inside: Inside): Promise<boolean> {
+  const { command, args } = paxlockCommand(["info", "order:7", "--dir", "data"]);
+  return (await new ManagedProcess(inside(command, ...args)).waitForExit(60_000)).code === 0;
+}
+
 async function failEachNode(inside: Inside, terminal: Driver): Promise<void> {
   const call = async (id: number, ...words: string[]): Promise<string> =>
     (await output(inside("redis-cli", "-p", String(6378 + id), ...words))).trim();
@@ -98,6 +104,7 @@ async function failEachNode(inside: Inside, terminal: Driver): Promise<void> {
       }
       if (signal === "SIGKILL") {
         await untilShown(terminal, id, "down:");
+        if (id === 1) await until("the commands find another node", () => showsLock(inside));
         terminal.send("");
         await untilShown(terminal, id, "up");
       }

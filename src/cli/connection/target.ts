@@ -11,6 +11,7 @@ import {
 } from "../../client/connections/node-address.ts";
 import { quote, toBytes } from "../../config/values.ts";
 import { askedPort, clientTls } from "./client-tls.ts";
+import { localPorts } from "../local/local-cluster.ts";
 import { UsageError } from "../output/complain.ts";
 import type { NodeAddress } from "./node-client.ts";
 import { loadProcessConfiguration, ownNumber, type SplitOptions } from "../own-options.ts";
@@ -49,8 +50,13 @@ export function targetOf(
   const nodes = named.length > 0 ? named : configured;
   const endpoints = nodes.map(({ endpoint }) => endpoint);
   const logins = nodes.flatMap(({ login }) => login ?? []);
-  if (endpoints.length === 0)
-    endpoints.push({ host: reachable(configuration.bind[0] ?? ""), port });
+  if (endpoints.length === 0) {
+    // Only a trial cluster's directory shows that the next ports are nodes of the same cluster.
+    const isNamed = given.has("port") || given.has("tls-port");
+    const host = reachable(configuration.bind[0] ?? "");
+    for (const each of isNamed ? [port] : localPorts(configuration.directory, port))
+      endpoints.push({ host, port: each });
+  }
   // One rediss:// URL is enough: a password must never fall back to a connection without TLS.
   const isSecure =
     configuration.tlsPort > 0 || [...named, ...configured].some(({ login }) => login?.tls === true);

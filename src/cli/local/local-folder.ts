@@ -4,61 +4,15 @@
  * The directory contains `local.json`, which describes the cluster, and a data directory and log file for
  * each node (`node-1`, `node-1.log` and so on).
  */
-import {
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  renameSync,
-  writeFileSync,
-} from "node:fs";
+import { existsSync, mkdirSync, readdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { hasData } from "../../node/auto-join.ts";
 import { BOOTSTRAP_SIGNAL } from "../../storage/format.ts";
+import type { LocalCluster } from "./local-cluster.ts";
+import { LOCAL_FILE, LocalFolderError, readLocalCluster } from "./local-cluster.ts";
 
-/** The settings that are fixed when the directory is created, because the nodes use them to find each other. */
-export interface LocalCluster {
-  readonly nodes: number;
-  /** The client port of node 1. The other nodes use the following ports. */
-  readonly port: number;
-  /** The default of `--replicas` for this cluster, if it is not 0. */
-  readonly replicas?: number;
-}
-
-const FILE = "local.json";
 /** Matches the files that identify the data directory of a single node. */
 const NODE_FILE = /^(data\.mdb|owner\.json|log-\d+\.plx)$/;
-
-/** The directory cannot be used, and was left unchanged. The message is for the user. */
-export class LocalFolderError extends Error {
-  override readonly name = "LocalFolderError";
-}
-
-/** Returns the settings of the cluster in a directory, or null if there is none. Throws {@link LocalFolderError}. */
-export function readLocalCluster(directory: string): LocalCluster | null {
-  const path = join(directory, FILE);
-  let text: string;
-  try {
-    text = readFileSync(path, "utf8");
-  } catch (thrown) {
-    if ((thrown as NodeJS.ErrnoException).code === "ENOENT") return null;
-    if ((thrown as NodeJS.ErrnoException).code === "ENOTDIR") {
-      throw new LocalFolderError(`${directory} is a file; use --dir to name a directory`);
-    }
-    throw new LocalFolderError(`${path} cannot be read: ${messageOf(thrown)}`);
-  }
-  try {
-    const cluster = JSON.parse(text) as LocalCluster;
-    if ([cluster.nodes, cluster.port, cluster.replicas ?? 0].every(Number.isInteger))
-      return cluster;
-  } catch {
-    // The invalid file is reported below.
-  }
-  throw new LocalFolderError(
-    `${path} is damaged; it should look like {"nodes":3,"port":6379}, with this cluster's ` +
-      "node count and first port",
-  );
-}
 
 /** Throws if the directory has the data of a single node, which must not be mixed with the data of a cluster. */
 export function refuseLoneNode(directory: string): void {
@@ -112,7 +66,7 @@ export function openLocalFolder(
         writeFileSync(join(data, BOOTSTRAP_SIGNAL), "");
       }
     }
-    writeFileSync(join(directory, FILE), `${JSON.stringify(cluster)}\n`, {
+    writeFileSync(join(directory, LOCAL_FILE), `${JSON.stringify(cluster)}\n`, {
       flag: "wx",
       flush: true,
     });

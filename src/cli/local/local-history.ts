@@ -5,7 +5,7 @@ import type { Configuration } from "../../config/configuration.ts";
 import type { HistoryTarget } from "../../config/history-targets.ts";
 import { needsLauncher } from "../../config/history-targets.ts";
 import { warn } from "../output/complain.ts";
-import { LocalFolderError } from "./local-folder.ts";
+import { LocalFolderError } from "./local-cluster.ts";
 
 export interface LocalHistory {
   /** The options for the nodes. */

@@ -21,13 +21,12 @@ import { VERDICT_EXIT_CODE } from "../../node/start-error.ts";
 import { complain, EXIT, UsageError, warn } from "../output/complain.ts";
 import {
   hasNodeData,
-  LocalFolderError,
   nodePaths,
   openLocalFolder,
-  readLocalCluster,
   refuseCluster,
   refuseLoneNode,
 } from "./local-folder.ts";
+import { LocalFolderError, readLocalCluster } from "./local-cluster.ts";
 import { openLocalHistory } from "./local-history.ts";
 import { LocalNode } from "./local-node.ts";
 import { agentPort, firstSentinelPort, PEER_PORT_DISTANCE, takenPort } from "./local-ports.ts";
