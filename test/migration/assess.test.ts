@@ -219,6 +219,14 @@ suite("migration/assess", (test) => {
     assert.not.match(JSON.stringify(report), "s3cret");
   });
 
+  test("a script that writes data under a lock makes its client mixed, but a fencing counter does not", () => {
+    const report = assessed([
+      take(0, A, "job:1") + line(1, A, `${SCRIPT} job:1 me`, "get job:1", "hset result a b"),
+      line(2, B, `${SCRIPT} job:2 me`, "set job:2 me NX PX 900", "incr token"),
+    ]);
+    assert.equal(kinds(report), ["10.0.0.1 mixed 1", "10.0.0.2 locks-only 1"]);
+  });
+
   test("commands that Paxlock lacks are named without their arguments, also in scripts", () => {
     const report = assessed([
       take(0, A, "job") + line(0, A, "PFADD s3cret 1"),

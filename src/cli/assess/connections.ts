@@ -115,10 +115,11 @@ export class Connections {
     connection.label = { ...connection.label, [field]: value };
   }
 
-  note(address: string, db: number, command: string, { keys, signs, library, use }: Intent): void {
+  note(address: string, db: number, command: string, intent: Intent): void {
+    const { keys, signs, library, use, hasOtherWrites = false } = intent;
     if (use === null) return;
     const connection = this.#at(address);
-    if (keys.length === 0) connection.uses.set(command, use);
+    if (keys.length === 0 || hasOtherWrites) connection.uses.set(command, use);
     // Most commands of a cache end here.
     if (signs === 0 && library === null && connection.uses.has(command)) return;
     for (const key of keys) {

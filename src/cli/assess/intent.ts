@@ -25,6 +25,8 @@ export interface Intent {
   readonly library: string | null;
   /** What the request serves if its keys turn out to be no locks. Null if it keeps no data. */
   readonly use: Use | null;
+  /** True for a script that also writes other keys, which a move of the lock would take along. */
+  readonly hasOtherWrites?: boolean;
   readonly replay: readonly string[] | RecordedScript | null;
 }
 
@@ -116,7 +118,12 @@ export class ScriptIntents {
     // Redis has changed the lock, so the request was not late, whatever the replay finds.
     const replay =
       tracked.length + taken.length > 0 ? { keys: script.keys, owners: [], writes } : null;
-    return { keys: [...tracked, ...claims.keys()], signs, library, use, replay };
+    const locks = [...tracked, ...claims.keys()];
+    // A counter beside a lock is its fencing token.
+    const hasOtherWrites =
+      library === null &&
+      changes.some((call) => call.use !== "counters" && !locks.includes(call.keys[0] ?? ""));
+    return { keys: locks, signs, library, use, hasOtherWrites, replay };
   }
 
   #noteAcquireScript(sha: string): void {

@@ -91,6 +91,7 @@ async function follow(
       failure = chunk[0] === MINUS ? denial(redis, chunk) : null;
       if (failure !== null) break;
       startMs = performance.now();
+      timer.refresh();
       onStart(redis.name);
     }
     const before = log.commands;
