@@ -10,6 +10,7 @@
  */
 import type { NodeId, LogIndex } from "../../base/ids.ts";
 import type { Documents } from "../checkpoint/documents.ts";
+import { FEATURES } from "../feature-level.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { fenceVotes } from "../keyspace/redlock-votes.ts";
 import type { ReplyWindows } from "../replies/reply-window.ts";
@@ -35,7 +36,7 @@ export function clusterNodesOf(documents: Documents): ClusterNodes {
 }
 
 /**
- * Stores a node list, and returns 1, or 0 if the group has a newer list. A leader whose replica of group 0 lags can
+ * Stores a node list, and returns 1, or 0 if the group knows of a later change. A leader whose replica of group 0 lags can
  * therefore neither readmit a removed node nor close the window of a new one, which would allow a duplicate to run.
  */
 export function setClusterNodes(
@@ -45,6 +46,10 @@ export function setClusterNodes(
 ): number {
   const before = clusterNodesOf(keyspace.documents);
   if (asOf <= before.asOf) return 0;
+  // A removal can precede the first list in the log without its leader having applied it.
+  const followsMembers = keyspace.events.group === 0 && before.nodes.length === 0;
+  const isOutdated = followsMembers && nodes.some((id) => windows.isRetired(id));
+  if (isOutdated && keyspace.level >= FEATURES.firstNodeList) return 0;
   keyspace.documents.set("cluster-nodes", [asOf, ...nodes].join(" "));
   if (nodes.join() === before.nodes.join()) return 1;
   for (const id of new Set([...before.nodes, ...windows.openNodes()])) {

@@ -398,6 +398,23 @@ suite("cluster/hosting", (test) => {
     assert.ok(leader.group(0).machine.inspect.isRetired(id));
   });
 
+  test("[G3] a first node list that follows a removal in the log does not readmit the node", () => {
+    const { world, leader } = justPlaced();
+    const stale = { asOf: leader.group(0).machine.appliedIndex, nodes: [1, 2, 3, 4] };
+    const { id } = present(
+      world.up.find((node) => node !== leader),
+      "a follower",
+    );
+    assert.is(leader.group(0).changeMembers({ kind: "remove", id }), null);
+    leader.core.wake(0);
+    world.until("the node is removed", () => leader.core.members.length === 3);
+    assert.equal(leader.group(0).summary.clusterNodes, []);
+
+    assert.is(world.answered(leader.write(0, { kind: "cluster-nodes", ...stale })), 0);
+    world.until("group 0 has a list", () => leader.group(0).summary.clusterNodes.length === 3);
+    assert.ok(leader.group(0).machine.inspect.isRetired(id));
+  });
+
   test("[G3] a group admits a new node after fencing the Redlock votes, and rejects a node that has left", () => {
     const world = smallWorld();
     const fence = (): string => world.leader(1).group(1).machine.inspect.document("vote-fence");
