@@ -27,6 +27,8 @@ export interface HostedGroup {
   readonly outbox: OutboxView;
   /** The queue positions of polling clients. A snapshot replaces this object, so do not keep it. */
   readonly places: PlaceViews;
+  /** See `holdsKey`. */
+  holds(db: number, key: string, owners: readonly string[]): boolean;
   /** True if this node has won the election. It may still be applying the entries that it recovered. */
   readonly isLeader: boolean;
   /** True if this node is the leader and has applied the entries that it recovered. */

@@ -26,7 +26,7 @@ import { publish } from "../commands/redis/pubsub.ts";
 import type { ServerPort } from "../commands/server-port.ts";
 import { planCommand } from "../commands/table.ts";
 import type { NodeCore } from "../core/node-core.ts";
-import { NO_HISTORY_IN_TIME } from "../group/error-replies.ts";
+import type { EventKind } from "../machine/events.ts";
 import { isHeavy } from "../machine/operations/heavy.ts";
 import { isWrite, keyNames, needsGuard } from "../machine/operations/table.ts";
 import { namesIn } from "../machine/namespace.ts";
@@ -36,6 +36,8 @@ import type { RoutedSink } from "../router/lane.ts";
 import type { Router } from "../router/router.ts";
 import type { Routes } from "../router/routes.ts";
 import { NO_GROUP } from "../router/routes.ts";
+import { Gates } from "./admission/gates.ts";
+import { Request } from "./admission/request.ts";
 import { audited, describeAction } from "./diagnostics/audit.ts";
 import { currentDenial, recheckBlockedCommand } from "./connections/blocked-permissions.ts";
 import { kindsToPrepare } from "./messages/subscribing-commands.ts";
@@ -56,22 +58,6 @@ import type { Tracking } from "./messages/tracking.ts";
 /** Replaces the plan of a command whose client has already disconnected, see `StaleInput`. */
 const CLIENT_LEFT: Plan = { kind: "reply", reply: errors.CLIENT_LEFT };
 
-/** The commands that an overloaded or degraded node rejects. Others, such as AUTH, SELECT and MULTI, set up later commands. */
-const SHED_PLANS: ReadonlySet<Plan["kind"]> = new Set(["operation", "script", "lock-wait"]);
-
-/** The commands that may cause history events. */
-const RECORDED_PLANS: ReadonlySet<Plan["kind"]> = new Set([
-  ...SHED_PLANS,
-  "group",
-  "alone",
-  "every-group",
-  "steps",
-]);
-
-const OVERLOADED: Plan = { kind: "reply", reply: errors.OVERLOADED };
-
-const DEGRADED: Plan = { kind: "reply", reply: errors.DEGRADED };
-
 const OVERLOAD_WARNING: ClientWarning = {
   kind: "overload",
   text: "this node is overloaded: commands arrive faster than it can run them, and the excess gets TRYAGAIN",
@@ -89,7 +75,7 @@ export class Dispatcher {
   readonly #port: ServerPort;
   readonly #pubsub: PubSub;
   readonly #tracking: Tracking;
-  readonly #traffic: Pick<TenantTraffic, "admit">;
+  readonly #gates: Gates;
   readonly #locks: LockPlans;
   readonly #nxWaits: NxWaits;
   readonly #counters: Counters;
@@ -109,7 +95,7 @@ export class Dispatcher {
     readonly port: ServerPort;
     readonly pubsub: PubSub;
     readonly tracking: Tracking;
-    readonly traffic: Pick<TenantTraffic, "admit">;
+    readonly traffic: Pick<TenantTraffic, "rate" | "queue">;
     readonly locks: LockPlans;
     readonly nxWaits: NxWaits;
     readonly counters: Counters;
@@ -128,7 +114,10 @@ export class Dispatcher {
     this.#port = options.port;
     this.#pubsub = options.pubsub;
     this.#tracking = options.tracking;
-    this.#traffic = options.traffic;
+    this.#gates = new Gates(options.node, options.traffic, {
+      start: (request) => this.#startHeld(request),
+      shed: ({ connection }) => this.#warnRateLimited(OVERLOAD_WARNING, connection),
+    });
     this.#locks = options.locks;
     this.#nxWaits = options.nxWaits;
     this.#counters = options.counters;
@@ -144,9 +133,17 @@ export class Dispatcher {
     const kinds = remote.isEnabled ? kindsToPrepare(args) : null;
     // An anonymous client must not make the whole cluster build events.
     const mustPrepare = kinds !== null && connection.isLoggedIn;
-    if (mustPrepare && !remote.prepare(kinds, () => connection.release())) {
-      connection.holdBack(() => this.#run(args, connection));
-    } else this.#run(args, connection);
+    if (mustPrepare) this.#prepareAndRun(kinds, args, connection);
+    else this.#run(args, connection);
+  }
+
+  #prepareAndRun(
+    kinds: readonly EventKind[],
+    args: readonly string[],
+    connection: Connection,
+  ): void {
+    if (this.#node.remote.prepare(kinds, () => release())) return this.#run(args, connection);
+    const release = connection.holdBack(() => this.#run(args, connection));
   }
 
   /**
@@ -158,12 +155,12 @@ export class Dispatcher {
     if (!scripts.mayBeRemote) return false;
     const missing = scriptsNamed(args).filter((sha) => scripts.body(sha) === null);
     if (missing.length === 0) return false;
-    connection.holdBack(() => this.#run(args, connection));
+    const release = connection.holdBack(() => this.#run(args, connection));
     gather(
       missing,
       (sha, fetched) => scripts.fetch(sha, () => fetched()),
       // A query can fail synchronously, while the connection is still dispatching this command.
-      () => scheduler.after(0, () => connection.release()),
+      () => scheduler.after(0, release),
     );
     return true;
   }
@@ -176,57 +173,32 @@ export class Dispatcher {
     const { tracking } = session;
     if (tracking !== null) connection.tracked = tracking.command(this.#tracking);
     let plan = connection.hasLeft ? CLIENT_LEFT : this.#plan(args, connection);
-    if (connection.input.isOverdue) plan = this.#shed(plan, OVERLOADED, connection);
-    else if (this.#node.health.refusesRequests) plan = this.#shed(plan, DEGRADED, connection);
     // Plain operations are never audited. Excluding them first saves lock commands a lookup.
-    const mayAdminister =
-      plan.kind !== "operation" && plan !== CLIENT_LEFT && plan !== OVERLOADED && plan !== DEGRADED;
-    if (mayAdminister) plan = this.#audited(plan, args, connection);
-    // In the fair queue, a rejection would wait as long as the command, and the backlog would never shrink.
-    const verdict = plan === OVERLOADED ? null : this.#traffic.admit(plan, connection);
-    if (verdict === null) this.#start(plan, args, connection);
-    else if (typeof verdict === "function") verdict(this.#starter(plan, args, connection));
-    else connection.reply(verdict, args);
+    if (plan.kind !== "operation" && plan !== CLIENT_LEFT)
+      plan = this.#audited(plan, args, connection);
+    const request = new Request(plan, args, connection);
+    if (this.#gates.pass(request)) this.#execute(request.plan, args, connection);
     if (tracking === null) return;
     connection.tracked = null;
     tracking.commandEnds(session);
   }
 
-  #start(plan: Plan, args: readonly string[], connection: Connection): void {
-    if (this.#node.history.gate.isClosed && RECORDED_PLANS.has(plan.kind))
-      this.#awaitHistory(plan, args, connection);
-    else this.#execute(plan, args, connection);
-  }
-
-  /** Returns a function that starts the connection's current command later, if its user may still send it. */
-  #starter(plan: Plan, args: readonly string[], connection: Connection): () => void {
-    const { tracked, session } = connection;
-    const { access } = session;
-    return () => {
-      const hasChanged = session.access !== access;
-      // A command that is only a reply has had its effect. EXEC checks its commands when it starts.
-      const isChecked = hasChanged && plan.kind !== "reply" && session.lastCommand !== "exec";
-      const denial = isChecked ? currentDenial(args, session, this.#port) : null;
-      // A script carries the permissions for its own calls.
-      const current =
-        plan.kind === "script" && hasChanged ? { ...plan, access: session.access?.text } : plan;
-      connection.tracked = tracked;
-      if (denial === null) this.#start(current, args, connection);
-      else connection.reply(denial, args);
-      connection.tracked = null;
-      // A wait for a ticket also needs the permission for the ticket's key.
-      if (hasChanged) connection.onAccessChanged?.();
-    };
-  }
-
-  /** Replaces the plan of a command that needs a group with `refusal`. */
-  #shed(plan: Plan, refusal: Plan, connection: Connection): Plan {
-    // EXEC is planned behind a pipeline barrier.
-    if (plan.kind === "alone")
-      return { ...plan, plan: () => this.#shed(plan.plan(), refusal, connection) };
-    if (!SHED_PLANS.has(plan.kind)) return plan;
-    if (refusal === OVERLOADED) this.#warnRateLimited(OVERLOAD_WARNING, connection);
-    return refusal;
+  /** Starts a command that a gate has held, if its user may still send it. */
+  #startHeld({ plan, args, connection, access, tracked }: Request): void {
+    const { session } = connection;
+    const hasChanged = session.access !== access;
+    // A command that is only a reply has had its effect. EXEC checks its commands when it starts.
+    const isChecked = hasChanged && plan.kind !== "reply" && session.lastCommand !== "exec";
+    const denial = isChecked ? currentDenial(args, session, this.#port) : null;
+    // A script carries the permissions for its own calls.
+    const current =
+      plan.kind === "script" && hasChanged ? { ...plan, access: session.access?.text } : plan;
+    connection.tracked = tracked;
+    if (denial === null) this.#execute(current, args, connection);
+    else connection.reply(denial, args);
+    connection.tracked = null;
+    // A wait for a ticket also needs the permission for the ticket's key.
+    if (hasChanged) connection.onAccessChanged?.();
   }
 
   #audited(plan: Plan, args: readonly string[], { session }: Connection): Plan {
@@ -250,17 +222,6 @@ export class Dispatcher {
       this.#counters.internalErrors += 1;
       return planAfterFailure(thrown, args, session);
     }
-  }
-
-  #awaitHistory(plan: Plan, args: readonly string[], connection: Connection): void {
-    const { gate } = this.#node.history;
-    const { tracked } = connection;
-    connection.holdBack(() => {
-      connection.tracked = tracked;
-      this.#execute(gate.isClosed ? withoutHistory(plan) : plan, args, connection);
-      connection.tracked = null;
-    });
-    gate.wait(() => connection.release());
   }
 
   #execute(plan: Plan, args: readonly string[], connection: Connection): void {
@@ -551,12 +512,6 @@ export class Dispatcher {
       this.#router.send(this.#routes.groupOfKeys(session.db, plan.keys), operation, "write", sink);
     });
   }
-}
-
-/** Rejects a command that history cannot record yet. EXEC must still be planned, because that ends the transaction. */
-function withoutHistory(plan: Plan): Plan {
-  if (plan.kind === "alone") return { ...plan, plan: () => withoutHistory(plan.plan()) };
-  return RECORDED_PLANS.has(plan.kind) ? { kind: "reply", reply: NO_HISTORY_IN_TIME } : plan;
 }
 
 /** Returns the hashes of the scripts that a command looks up. */

@@ -162,10 +162,14 @@ export class Server {
     this.#busyMs = options.busyMs ?? (() => 0);
     this.#scheduler = options.scheduler;
     this.#settings = options.settings;
-    this.traffic = new TenantTraffic({ ...options, detectPause: () => this.#staleInput.look() });
+    this.intake = new Intake(options);
+    this.traffic = new TenantTraffic({
+      ...options,
+      detectPause: () => this.#staleInput.look(),
+      overload: this.intake.overload,
+    });
     this.pubsub.meter = this.traffic;
     this.pause = new ClientPause(options.clock, options.scheduler);
-    this.intake = new Intake(options, options.settings.configuration.requestTimeoutMs);
     this.#listeners = new Listeners({
       handshakesMax: this.#anonymousClientsMax,
       accepted: this.intake.backlog.accepted,
@@ -226,7 +230,7 @@ export class Server {
       inputEnded: (connection) => {
         this.#evacuation?.clientLeft(connection);
         // A client that has given up may have continued on another node, so its delayed commands must not run.
-        const waitedMs = this.traffic.waitedMs(connection);
+        const waitedMs = connection.input.delayedMs;
         if (waitedMs !== null && (waitedMs > patienceMs || connection.hasLeft)) connection.end();
         this.pause.clientLeft(connection);
         this.#staleInput.ended(connection.input);
@@ -363,7 +367,7 @@ export class Server {
       failed: (address, place, thrown) => this.#failed(address, place, thrown),
       warn: this.#warn,
       busyMs: this.#busyMs,
-      isOverloaded: () => this.intake.isOverloaded,
+      isOverloaded: () => this.intake.overload.isOn(this.#clock.monotonicMs()),
       isLeaving: () => this.#stopping || this.#evacuation !== null,
       run: (args, connection) => this.#run(args, connection),
       connect: (socket, address, localAddress) => {
@@ -661,6 +665,7 @@ export class Server {
   #sweep(now: number): void {
     this.reviewProtection();
     this.traffic.sweep(now);
+    this.intake.overload.checkLeaders(now);
     this.#links?.sweep(now);
     this.#departedHolders.sweep(now);
     const limitMs = this.#settings.values.idleTimeoutSeconds * 1000;

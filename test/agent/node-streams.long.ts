@@ -118,6 +118,9 @@ suite("streams on a simulated node", (test) => {
     const data = link.data("INCR k", "INCR k", "INCR k");
     link.send({ ...OPEN, resentThrough: data.bytes.length }, data);
     const other = node.run("INCR l", "INCR l");
+    const { overload } = node.frontEnd.intake;
+    overload.isOn = () => true;
+    overload.backlogOf(0).overloadedUntilMs = Infinity;
     node.pass(3_000);
     assert.match(other.text, "-TRYAGAIN this node is overloaded");
 
@@ -204,7 +207,7 @@ suite("streams on a simulated node", (test) => {
     ] as const) {
       const node = new TestNode();
       const link = node.run("INCR k");
-      node.frontEnd.intake.lag.crowds.set(0, { size: 0, largeUntilMs: overloadMs });
+      node.frontEnd.intake.overload.isOn = (nowMs) => nowMs < overloadMs;
       for (let round = 0; round < 10; round += 1) {
         node.frontEnd.busyMs += 30;
         link.send(link.data("INCR k"));

@@ -16,16 +16,14 @@ class Loop {
   readonly tasks: (() => void)[] = [];
   readonly client = {
     isReadFirst: false,
-    isResending: false,
+    isNextOverdue: false,
+    markOverdue: () => undefined,
     resumeDispatch: () => void (this.turns += 1),
   };
-  readonly intake = new Intake(
-    {
-      clock: { monotonicMs: () => this.nowMs } as Clock,
-      scheduler: { defer: (task) => void this.tasks.push(task) } as Scheduler,
-    },
-    5_000,
-  );
+  readonly intake = new Intake({
+    clock: { monotonicMs: () => this.nowMs } as Clock,
+    scheduler: { defer: (task) => void this.tasks.push(task) } as Scheduler,
+  });
 
   iterate(): void {
     for (const task of this.tasks.splice(0)) task();

@@ -51,7 +51,7 @@ async function withConnection(body: (stage: Stage) => Promise<void>): Promise<vo
     paused: () => undefined,
     counters: new Counters(),
     slowLog,
-    intake: new Intake({ clock: STOPPED_CLOCK, scheduler: systemScheduler }, 5_000),
+    intake: new Intake({ clock: STOPPED_CLOCK, scheduler: systemScheduler }),
     nowMs: () => performance.now(),
     wallSeconds: () => 0,
     outputLimits: () => ({ outputBytesMax: 0, outputSoftBytesMax: 0, outputSoftSeconds: 0 }),

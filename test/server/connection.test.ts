@@ -63,7 +63,7 @@ async function withConnection(body: (stage: Stage) => Promise<void>): Promise<vo
     paused: (ms) => stage.pauses.push(ms),
     counters: new Counters(),
     slowLog,
-    intake: new Intake({ clock: systemClock, scheduler: systemScheduler }, 5_000),
+    intake: new Intake({ clock: systemClock, scheduler: systemScheduler }),
     nowMs: () => stage.nowMs ?? performance.now(),
     wallSeconds: () => 0,
     outputLimits: (subscribed) => (subscribed ? stage.limits : stage.clientLimits),

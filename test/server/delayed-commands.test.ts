@@ -72,7 +72,7 @@ class Stage {
         health: { refusesRequests: false },
         remote: { isEnabled: false },
         scripts: { leaderHas: () => false },
-        routes: { groupOfKeys: () => 0 },
+        routes: { groupOfKeys: () => 0, knows: () => false },
         router: { send, isLua: () => false },
       },
       nxWaits: { sinkOfScript: (...args: unknown[]) => args.at(-1) },

@@ -11,7 +11,14 @@ import { loadConfiguration } from "../../src/config/load.ts";
 import { Settings } from "../../src/config/settings.ts";
 import type { RoutedSink } from "../../src/router/lane.ts";
 import { Dispatcher } from "../../src/server/dispatcher.ts";
-import { DEEP_PIPELINES_MAX } from "../../src/server/admission/input-lag.ts";
+import {
+  DEEP_PIPELINES_MAX,
+  SETTLE_MS,
+  STANDING_MS,
+  WAIT_MS_MAX,
+} from "../../src/server/admission/overload.ts";
+import { TOO_MANY_IN_FLIGHT } from "../../src/group/error-replies.ts";
+import type { Operation } from "../../src/machine/operation.ts";
 import { INTAKE_COMMANDS_MAX } from "../../src/server/admission/intake.ts";
 import { Server } from "../../src/server/server.ts";
 import { fakeServer } from "../commands/fakes.ts";
@@ -25,8 +32,13 @@ const HEAVY = encodeCommand(["SET", "k", "owner", "GET"]);
 const LARGE = encodeCommand(["SET", "k", "x".repeat(8_192)]);
 const PING = encodeCommand(["PING"]);
 const REJECTED = "-TRYAGAIN this node is overloaded and did not run the command; retry in a moment";
-/** With the default request timeout. */
-const WAIT_MS_MAX = 2_000;
+const SHA = fakeServer().sha1("return 1");
+const ACQUIRE = script("free", "someone");
+const RENEW = script("held", "holder");
+
+function script(key: string, owner: string): string {
+  return encodeCommand(["EVAL", "return 1", "1", key, "1000", owner]);
+}
 
 class Client extends Duplex {
   readonly replies: string[] = [];
@@ -58,6 +70,29 @@ class Stage {
   started = 0;
   readonly warnings: string[] = [];
   readonly server: Server;
+  /** The writes that one iteration commits. */
+  capacity = Infinity;
+  /** The work that the replica reports for a script. */
+  scriptMs = 0;
+  /** The owners of the scripts that have reached the router, in order. */
+  readonly owners: string[] = [];
+  /** The only group. Its local replica has the lock of {@link RENEW} once it has applied version 1. */
+  readonly group = {
+    id: 0,
+    writeError: null as object | null,
+    read: (_operation: unknown, sink: RoutedSink) => sink.resolve([1]),
+    hosted: {
+      id: 0,
+      summary: { leader: 1, lockVersion: 1 },
+      holds(_db: number, key: string, owners: readonly string[]): boolean {
+        return (
+          this.summary.lockVersion > 0 &&
+          key === "held" &&
+          (owners.length === 0 || owners.includes("holder"))
+        );
+      },
+    },
+  };
   #tasks: (() => void)[] = [];
   #uncommitted: RoutedSink[] = [];
 
@@ -68,20 +103,26 @@ class Stage {
     const now = (): number => this.nowMs;
     const defer = (task: () => void): void => void this.#tasks.push(task);
     const warn = (text: string): void => void this.warnings.push(text);
+    const clock = { monotonicMs: now, wallMs: now, boottimeMs: now } as Clock;
+    const after = (_ms: number, task: () => void): (() => void) => {
+      defer(task);
+      return () => undefined;
+    };
+    const scheduler = { defer, after };
     this.server = new Server({
-      clock: { monotonicMs: now, wallMs: now, boottimeMs: now } as Clock,
-      scheduler: {
-        defer,
-        after: (_ms, task) => {
-          defer(task);
-          return () => undefined;
-        },
-      },
+      clock,
+      scheduler,
       settings: new Settings(loaded.configuration),
       warn,
       tickMs: 50,
     });
-    const send = (_group: number, _operation: unknown, _method: string, sink: RoutedSink): void => {
+    const send = (
+      _group: number,
+      operation: Operation,
+      _method: string,
+      sink: RoutedSink,
+    ): void => {
+      if (operation.kind === "eval") this.owners.push(operation.args[1] ?? "");
       this.started += 1;
       this.#uncommitted.push(sink);
     };
@@ -90,11 +131,14 @@ class Stage {
         history: { gate: { isClosed: false } },
         health: this.health,
         remote: { isEnabled: false },
-        scripts: { mayBeRemote: false },
-        routes: { groupOfOperation: () => 0 },
-        router: { send },
+        scripts: { mayBeRemote: false, leaderHas: () => false },
+        routes: { groupOfOperation: () => 0, groupOfKeys: () => 0, knows: () => true },
+        router: { send, isLua: () => true },
+        ...{ clock, scheduler, options: { scheduler }, mayBeFull: true },
+        ...{ groups: [this.group], hosted: [this.group.hosted], group: () => this.group },
+        timings: { tickMs: 50, requestTimeoutMs: 5_000 },
       },
-      nxWaits: { sinkOfWrite: (_operation: unknown, _connection: unknown, sink: unknown) => sink },
+      nxWaits: { sinkOfWrite: lastOf, sinkOfScript: lastOf },
       port: fakeServer(),
       counters: this.server.counters,
       traffic: this.server.traffic,
@@ -115,7 +159,14 @@ class Stage {
   /** Runs one iteration of the event loop, which commits the writes of the previous one. Returns the writes started. */
   async iterate(durationMs: number): Promise<number> {
     const before = this.started;
-    for (const sink of this.#uncommitted.splice(0)) sink.resolve(OK);
+    for (let run = 0; run < 2 && this.scriptMs > 0; run += 1)
+      this.server.traffic.measured(
+        FIRST_TENANT_DATABASE,
+        SHA,
+        200_000 * this.scriptMs,
+        this.scriptMs,
+      );
+    for (const sink of this.#uncommitted.splice(0, this.capacity)) sink.resolve(OK);
     await settle();
     const tasks = this.#tasks;
     this.#tasks = [];
@@ -126,10 +177,31 @@ class Stage {
 
   async drain(clients: readonly Client[], durationMs: number): Promise<void> {
     for (let round = 0; clients.some(({ replies, sent }) => replies.length < sent); round += 1) {
-      assert.ok(round < 200, "every command gets a reply");
+      assert.ok(round < 2_000, "every command gets a reply");
       await this.iterate(durationMs);
     }
   }
+}
+
+function lastOf(...args: unknown[]): unknown {
+  return args.at(-1);
+}
+
+/** A tenant whose scripts take a millisecond each, so that an iteration of 50 ms runs 50 of them. */
+function busyTenant(connections: number): { stage: Stage; clients: [Client, ...Client[]] } {
+  const stage = new Stage();
+  stage.capacity = 50;
+  stage.scriptMs = 1;
+  return { stage, clients: stage.connect(connections, FIRST_TENANT_DATABASE) };
+}
+
+/** Spreads acquisitions at `factor` times the capacity over the clients, for one iteration. */
+async function offer(stage: Stage, clients: readonly Client[], factor: number): Promise<void> {
+  assert.ok(stage.nowMs < 30_000, "the overload has had its effect");
+  const first = clients.reduce((sum, { sent }) => sum + sent, 0);
+  for (let at = first; at < first + 50 * factor; at += 1)
+    clients[at % clients.length]?.send(ACQUIRE, 1);
+  await stage.iterate(50);
 }
 
 function count(clients: readonly Client[], reply: string): number {
@@ -153,7 +225,7 @@ suite("server/overload", (test) => {
         assert.ok(started <= 3 * INTAKE_COMMANDS_MAX, `${started} writes in round ${round}`);
         const unanswered = Math.max(...clients.map(({ sent, replies }) => sent - replies.length));
         const oldestMs = (unanswered / batch) * slowMs;
-        assert.ok(oldestMs <= WAIT_MS_MAX + 4 * slowMs, `${oldestMs} ms in round ${round}`);
+        assert.ok(oldestMs <= 2 * STANDING_MS + 4 * slowMs, `${oldestMs} ms in round ${round}`);
       }
       await stage.drain(clients, 0);
 
@@ -181,7 +253,7 @@ suite("server/overload", (test) => {
     const clients = stage.connect(2);
     for (const client of clients) client.send(SET, 25_000);
     await stage.drain(clients, 500);
-    assert.ok(stage.nowMs > 2 * WAIT_MS_MAX);
+    assert.ok(stage.nowMs > 4 * STANDING_MS);
     assert.is(count(clients, "+OK"), 50_000);
   });
 
@@ -199,17 +271,17 @@ suite("server/overload", (test) => {
         for (const client of clients) client.send(command, batch);
         await stage.iterate(slowMs);
         const started = stage.started - before;
-        wasOverloaded ||= stage.server.intake.isOverloaded;
+        wasOverloaded ||= stage.server.intake.overload.isOn(stage.nowMs);
         assert.ok(round < 4 || started >= 100, `${started} writes in round ${round}`);
         const unanswered = Math.max(...clients.map(({ sent, replies }) => sent - replies.length));
         const oldestMs = (unanswered / batch) * slowMs;
-        assert.ok(oldestMs <= WAIT_MS_MAX + 4 * slowMs, `${oldestMs} ms in round ${round}`);
+        assert.ok(oldestMs <= 2 * STANDING_MS + 4 * slowMs, `${oldestMs} ms in round ${round}`);
       }
       assert.ok(wasOverloaded);
       await stage.drain(clients, 1);
       assert.is(count(clients, "+OK"), stage.started);
       assert.is(count(clients, REJECTED), clients.length * batch * rounds - stage.started);
-      assert.is(stage.server.intake.lag.crowds.get(FIRST_TENANT_DATABASE)?.size, 0);
+      assert.is(stage.server.intake.overload.backlogOf(FIRST_TENANT_DATABASE).connections, 0);
     });
   }
 
@@ -236,7 +308,7 @@ suite("server/overload", (test) => {
         client.sent = 90;
       }
       await stage.drain(clients, replyMs);
-      assert.ok(stage.nowMs > WAIT_MS_MAX);
+      assert.ok(stage.nowMs > 2 * STANDING_MS);
       assert.is(count(clients, REJECTED) > 0, isRejected);
     }
   });
@@ -245,7 +317,7 @@ suite("server/overload", (test) => {
     const stage = new Stage();
     const clients = stage.connect(300);
     for (const client of clients) client.send(HEAVY, 10);
-    await stage.iterate(2 * WAIT_MS_MAX);
+    await stage.iterate(4 * STANDING_MS);
     await stage.drain(clients, 10);
     assert.is(count(clients, "+OK"), 3_000);
   });
@@ -255,22 +327,117 @@ suite("server/overload", (test) => {
       const stage = new Stage({ isAlone });
       const clients = stage.connect(3);
       for (const client of clients) client.send(SET, 10_000);
-      await stage.iterate(10 * WAIT_MS_MAX);
+      await stage.iterate(20 * STANDING_MS);
       await stage.drain(clients, 50);
       assert.is(count(clients, "+OK"), 30_000);
     }
   });
 
-  test("pipelined transactions that have waited too long are rejected together", async () => {
-    const stage = new Stage();
-    stage.server.intake.isBacklogged = () => true;
-    const [client] = stage.connect(1);
-    client.push((encodeCommand(["MULTI"]) + SET + encodeCommand(["EXEC"])).repeat(2), "latin1");
-    client.sent = 6;
-    await stage.drain([client], 100);
-    assert.equal(client.replies, ["+OK", "+QUEUED", REJECTED, "+OK", "+QUEUED", REJECTED]);
+  for (const connections of [1, 8, 48, 500]) {
+    test(`at three times the capacity on ${connections} connections, renewals are prompt and acquisitions are shed`, async () => {
+      const { stage, clients } = busyTenant(connections);
+      const [holder] = clients;
+      const renewals: { readonly index: number; readonly sentMs: number }[] = [];
+      let [answered, longestMs, longestLaterMs] = [0, 0, 0];
+      while (stage.nowMs < 10_000) {
+        renewals.push({ index: holder.sent, sentMs: stage.nowMs });
+        holder.send(RENEW, 1);
+        await offer(stage, clients, 3);
+        while ((renewals[answered]?.index ?? Infinity) < holder.replies.length) answered += 1;
+        const waitMs = stage.nowMs - (renewals[answered]?.sentMs ?? stage.nowMs);
+        longestMs = Math.max(longestMs, waitMs);
+        if (stage.nowMs > 4_000) longestLaterMs = Math.max(longestLaterMs, waitMs);
+      }
+      assert.ok(longestMs <= 1.6 * STANDING_MS, `a renewal waited for ${longestMs} ms`);
+      assert.ok(longestLaterMs <= 3 * WAIT_MS_MAX, `later ones waited for ${longestLaterMs} ms`);
+      assert.ok(stage.started >= 0.8 * 10_000, `${stage.started} scripts have run`);
+      await stage.drain(clients, 50);
+      assert.ok(renewals.every(({ index }) => holder.replies[index] === "+OK"));
+      assert.ok(count(clients, REJECTED) > 15_000);
+    });
+  }
+
+  test("no shape of renewal or release is shed, and a shed transaction ends", async () => {
+    const { stage, clients } = busyTenant(48);
+    const [holder] = clients;
+    while (count(clients, REJECTED) === 0) await offer(stage, clients, 3);
+    const shapes = [
+      ...["DEL free", "PEXPIRE free 1000", "SET held holder PX 1000", "HEXISTS held holder"],
+      ...["LOCK.RENEW free me 1000", "LOCK.RELEASE free me", "RPUSH permits 1"],
+      ...[
+        "EVAL return 0 held holder",
+        "EVAL return 1 held 1000",
+        "EVAL return 2 s redisson_sc:{s} 1",
+      ],
+      ...["WATCH held; GET held; MULTI; DEL held; EXEC", "MULTI; EVAL return 1 held holder; EXEC"],
+    ];
+    const shed = ["MULTI; SET free me NX; EXEC", "EVAL return 1 held other", "SET held me NX"];
+    const ends = [...shapes, ...shed].map((shape) => {
+      holder.send(ACQUIRE, 100);
+      for (const line of shape.split("; ")) holder.send(encodeCommand(line.split(" ")), 1);
+      return holder.sent - 1;
+    });
+    holder.send(PING, 1);
+    const { sent } = holder;
+    while (holder.replies.length < sent) await offer(stage, clients.slice(1), 3);
+    assert.equal(
+      ends.map((index) => holder.replies[index]),
+      [...shapes.map(() => "+OK"), ...shed.map(() => REJECTED)],
+    );
+    assert.is(holder.replies.at(-1), "+PONG");
+  });
+
+  test("a renewal starts before the acquisitions that other connections have queued", async () => {
+    const { stage, clients } = busyTenant(400);
+    for (const client of clients.slice(1)) client.send(ACQUIRE, 1);
+    await stage.iterate(1);
+    const before = stage.started;
+    clients[0].send(RENEW, 1);
+    await stage.drain(clients, 1);
+    assert.ok(before < 200);
+    assert.is(stage.owners.indexOf("holder"), before);
+  });
+
+  test("a replica that is behind or missing changes only the order of a renewal", async () => {
+    for (const isMissing of [false, true]) {
+      const { stage, clients } = busyTenant(48);
+      const [holder] = clients;
+      const { summary } = stage.group.hosted;
+      while (count(clients, REJECTED) === 0) await offer(stage, clients, 3);
+      if (isMissing) Object.assign(stage.group, { hosted: null });
+      summary.lockVersion = 0;
+      holder.send(ACQUIRE, 100);
+      holder.send(RENEW, 1);
+      for (let round = 0; round < 30; round += 1) await offer(stage, clients.slice(1), 3);
+      summary.lockVersion = 1;
+      await stage.drain(clients, 50);
+      assert.is(holder.replies.at(-1), "+OK");
+    }
+  });
+
+  test("a burst, and the backlog of a failover, shed nothing", async () => {
+    const { stage, clients } = busyTenant(100);
+    await offer(stage, clients, 35);
+    await stage.drain(clients, 50);
+    stage.capacity = 0;
+    for (let round = 0; round < 30; round += 1) await offer(stage, clients, 0.7);
+    stage.server.intake.overload.leaders = () => "new";
+    stage.capacity = 50;
+    for (let ms = 0; ms < 3 * SETTLE_MS; ms += 50) await offer(stage, clients, 0.7);
+    await stage.drain(clients, 50);
+    assert.is(count(clients, REJECTED), 0);
+  });
+
+  test("at the router's limits, a release waits for room", async () => {
+    const { stage, clients } = busyTenant(2);
+    stage.group.writeError = TOO_MANY_IN_FLIGHT;
+    clients[0].send(RENEW, 1);
+    clients[1]?.send(encodeCommand(["DEL", "k"]), 1);
+    for (let round = 0; round < 10; round += 1) await stage.iterate(50);
     assert.is(stage.started, 0);
-    assert.ok(stage.nowMs < 2 * WAIT_MS_MAX);
+    stage.group.writeError = null;
+    await stage.drain(clients, 50);
+    assert.is(count(clients, "+OK"), 2);
   });
 
   test("a client that waits for each reply does not queue behind pipelines", async () => {
@@ -285,16 +452,16 @@ suite("server/overload", (test) => {
     assert.ok(stage.started < others.length * INTAKE_COMMANDS_MAX, "pipelines are still waiting");
   });
 
-  test("while too many writes are uncommitted, pipelined writes wait and are then rejected, but PING is not", async () => {
+  test("while too many writes are uncommitted, pipelined writes wait", async () => {
     const stage = new Stage();
     stage.server.intake.isBacklogged = () => true;
     const [client] = stage.connect(1);
     for (const command of [SET, SET, PING, SET]) client.send(command, 1);
-    while (stage.nowMs < WAIT_MS_MAX) await stage.iterate(WAIT_MS_MAX / 4);
-    await stage.iterate(1);
+    while (stage.nowMs < 4 * STANDING_MS) await stage.iterate(100);
     assert.equal(client.replies, ["+OK"]);
+    stage.server.intake.isBacklogged = () => false;
     await stage.drain([client], 1);
-    assert.equal(client.replies, ["+OK", REJECTED, "+PONG", REJECTED]);
+    assert.equal(client.replies, ["+OK", "+OK", "+PONG", "+OK"]);
   });
 
   test("waiting commands run if their client closes at once, and are dropped if it gave up later", async () => {

@@ -47,12 +47,12 @@ function remoteNode(states: readonly (Partial<GroupQueries> | null)[]) {
     node,
     port: fakeServer({ slots, groups: groups.length }),
     counters: new Counters(),
-    traffic: { admit: () => null },
+    traffic: { rate: () => null, queue: () => null },
     lockLog: null,
     nxWaits: { sinkOfScript: () => ({}) },
   } as unknown as ConstructorParameters<typeof Dispatcher>[0]);
   const connection = {
-    input: { isOverdue: false },
+    input: { overdue: null },
     session: fakeSession(),
     lane: new Lane(),
     inOrder: (command: () => void) => command(),

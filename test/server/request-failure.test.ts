@@ -22,11 +22,11 @@ function dispatch(lines: readonly string[], changes: Partial<ServerPort>): strin
     },
     port: fakeServer(changes),
     counters: new Counters(),
-    traffic: { admit: () => null },
+    traffic: { rate: () => null, queue: () => null },
     warn: (text: string) => events.push(text),
   } as unknown as ConstructorParameters<typeof Dispatcher>[0]);
   const connection = {
-    input: { isOverdue: false },
+    input: { overdue: null },
     session: fakeSession(),
     commandAtMs: 0,
     inOrder: (command: () => void) => command(),

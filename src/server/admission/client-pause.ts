@@ -9,6 +9,7 @@ import type { Clock, Scheduler } from "../../base/ports.ts";
 import type { PausePort, ServerPort } from "../../commands/server-port.ts";
 import { hasArity, lookup } from "../../commands/table.ts";
 import { readShebang } from "../../machine/script/shebang.ts";
+import type { Release } from "../connections/connection-input.ts";
 import type { Connection } from "../connections/connection.ts";
 
 /** The longest delay that a timer supports. */
@@ -24,7 +25,7 @@ export class ClientPause implements PausePort {
   #endMs: Millis = 0;
   #cancelTimer: () => void = () => undefined;
   /** The connections with a delayed command, in arrival order. */
-  readonly #paused = new Set<Connection>();
+  readonly #paused = new Map<Connection, Release>();
 
   constructor(clock: Pick<Clock, "monotonicMs">, scheduler: Pick<Scheduler, "after" | "defer">) {
     this.#clock = clock;
@@ -43,10 +44,10 @@ export class ClientPause implements PausePort {
     this.cancel();
     // The caller may be running a command, whose reply comes first.
     this.#scheduler.defer(() => {
-      for (const connection of [...this.#paused]) {
+      for (const [connection, release] of [...this.#paused]) {
         if (!this.#paused.delete(connection)) continue;
         connection.session.blocked = false;
-        connection.release();
+        release();
       }
     });
   }
@@ -66,11 +67,11 @@ export class ClientPause implements PausePort {
     dispatch: (args: readonly string[], connection: Connection) => void,
   ): boolean {
     if (this.#mode === null || !this.#appliesTo(args, connection, scripts)) return false;
-    this.#paused.add(connection);
     connection.session.blocked = true;
-    connection.holdBack(() => {
+    const release = connection.holdBack(() => {
       if (!connection.lifecycle.isEnding) dispatch(args, connection);
     });
+    this.#paused.set(connection, release);
     return true;
   }
 

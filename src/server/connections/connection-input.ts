@@ -5,6 +5,7 @@
  * clients write a whole pipeline before they read. See {@link ConnectionOutput.hasRoom}.
  */
 import type { Socket } from "node:net";
+import type { Millis } from "../../base/ids.ts";
 import { CONNECTION_INPUT_BYTES_MAX } from "../../base/limits.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { errorReply } from "../../base/reply.ts";
@@ -17,8 +18,9 @@ import type { ConnectionOutput, OutputOwner } from "./connection-output.ts";
 import { OUTPUT_PAUSE_BYTES } from "./connection-output.ts";
 import type { HeavyTotal } from "../admission/heavy-window.ts";
 import { HeavyWindow } from "../admission/heavy-window.ts";
-import { InputLag } from "../admission/input-lag.ts";
 import type { Intake, IntakeClient } from "../admission/intake.ts";
+import type { OverdueInput } from "../admission/overload.ts";
+import { InputLag } from "../admission/overload.ts";
 import type { PendingReply } from "./reply-queue.ts";
 import type { ClientSession } from "./session.ts";
 import type { Counters } from "../diagnostics/statistics.ts";
@@ -38,7 +40,7 @@ export const PAUSE = {
   blocked: 1 << 0,
   /** A postponed command waits for the replies to all earlier commands. */
   postponed: 1 << 1,
-  /** The postponed command also waits for {@link ConnectionInput.release}. */
+  /** The postponed command also waits for its {@link Release}. */
   heldBack: 1 << 2,
   /** The next command waits for room in the {@link HeavyWindow}. */
   heavyWindow: 1 << 3,
@@ -54,6 +56,9 @@ export const PAUSE = {
 
 /** The pauses that keep a connection open after its client has closed, so that the buffered commands still run. */
 const DELAYS_CLOSE = PAUSE.backPressure | PAUSE.postponed | PAUSE.heavyWindow;
+
+/** Ends the hold for which it was returned. It does nothing once that hold has ended. */
+export type Release = () => void;
 
 /** The request on which a connection is blocked. */
 export interface Blocker {
@@ -88,7 +93,7 @@ export interface InputHost<Owner> {
 interface InputOwner extends OutputOwner {
   readonly session: ClientSession;
   readonly isLoggedIn: boolean;
-  readonly stream: { readonly isResending: boolean } | null;
+  readonly stream: object | null;
   onAccessChanged: (() => void) | null;
   reply(reply: Reply, args: readonly string[]): void;
   parsingFailed(thrown: unknown): void;
@@ -114,6 +119,7 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
   #postponed: (() => void) | null = null;
   /** False if the postponed command need not wait for those replies. */
   #awaitsReplies = true;
+  #release: Release | null = null;
   /** When the `heavyWindow` pause began. */
   #windowFullSinceMs = 0;
   /** The input chunks that arrived while the connection was paused, and the bytes reported to the host for them. */
@@ -122,10 +128,13 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
   /** The size of the commands queued since MULTI, and of the watched keys. */
   queuedBytes = 0;
   #running = false;
-  /** Null unless buffered commands wait for the node. */
+  /** Null unless commands wait for the node. */
   #lag: InputLag | null = null;
-  /** The commands that end at or before this input offset have waited too long. */
-  #overdueThrough = 0;
+  #overdue: OverdueInput | null = null;
+  /** The start of the current series of delayed commands, each of which arrived before the previous one started. */
+  #delayedSinceMs: Millis = 0;
+  /** The input that had arrived when the last delayed command started. Null while a command is delayed. */
+  #delayedThrough: number | null = 0;
   readonly #owner: Owner;
   readonly #host: InputHost<Owner>;
   readonly #socket: Socket;
@@ -179,10 +188,24 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     return this.#decoder.memoryBytes + (this.#postponed === null ? 0 : this.commandBytes);
   }
 
-  /** True if the command being dispatched has waited too long to start on an overloaded node. */
-  get isOverdue(): boolean {
-    if (this.#overdueThrough > 0 && this.#offset <= this.#overdueThrough) return true;
-    return this.#host.intake.rejects(this);
+  /** Set if the last decoded command has waited too long on an overloaded node. */
+  get overdue(): OverdueInput | null {
+    const overdue = this.#overdue;
+    return overdue !== null && this.#offset <= overdue.through ? overdue : null;
+  }
+
+  get isNextOverdue(): boolean {
+    return this.#overdue !== null && this.#offset < this.#overdue.through;
+  }
+
+  /** Marks the input that has waited too long, unless the next command is already marked. */
+  markOverdue(nowMs: Millis): void {
+    if (!this.isNextOverdue) this.#overdue = this.#lag?.overdue(nowMs) ?? this.#overdue;
+  }
+
+  /** How long the gates have delayed the connection's pipeline, or null if they do not delay its current command. */
+  get delayedMs(): Millis | null {
+    return this.#delayedThrough === null ? this.#host.nowMs() - this.#delayedSinceMs : null;
   }
 
   /** The input offset at which the last decoded command ends. */
@@ -192,10 +215,6 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
 
   get isReadFirst(): boolean {
     return (this.pausedBy & PAUSE.staleInput) !== 0;
-  }
-
-  get isResending(): boolean {
-    return this.#owner.stream?.isResending === true;
   }
 
   /** Delays all commands until {@link goOn}, so that all pending input is read first. */
@@ -245,21 +264,30 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     this.#awaitsReplies = true;
   }
 
-  /** Like {@link postpone}, but the command also waits until {@link release} is called, or only for that. */
-  holdBack(command: () => void, awaitsReplies = true): void {
+  /** Like {@link postpone}, but the command also waits until it is released, or only for that. */
+  holdBack(command: () => void, awaitsReplies = true): Release {
     this.pausedBy |= PAUSE.postponed | PAUSE.heldBack;
     this.#postponed = command;
     this.#awaitsReplies = awaitsReplies;
+    const release = (): void => {
+      if (this.#release !== release) return;
+      this.#release = null;
+      this.pausedBy &= ~(PAUSE.heldBack | PAUSE.fairQueue);
+      this.runPostponedIfDue();
+    };
+    this.#release = release;
+    return release;
   }
 
-  /** Records that the held command waits in the fair queue. */
-  queuesFairly(): void {
-    this.pausedBy |= PAUSE.fairQueue;
-  }
-
-  release(): void {
-    this.pausedBy &= ~(PAUSE.heldBack | PAUSE.fairQueue);
-    this.runPostponedIfDue();
+  /** Like {@link holdBack}, for a gate. */
+  delay(command: () => void, awaitsReplies: boolean, isQueued: boolean): Release {
+    if (this.#offset > (this.#delayedThrough ?? 0)) this.#delayedSinceMs = this.#host.nowMs();
+    this.#delayedThrough = null;
+    if (isQueued) this.pausedBy |= PAUSE.fairQueue;
+    return this.holdBack(() => {
+      this.#delayedThrough = this.#owner.session.inputBytes;
+      command();
+    }, awaitsReplies);
   }
 
   /** Forgets a command that has not started. The connection must be closing. */
@@ -400,8 +428,8 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     ) {
       if (!isExempt && this.#mustWaitForIntake()) break;
       isExempt = false;
-      if (this.#lag?.starts(this.#offset, this.chunkAtMs) === true && !this.isResending)
-        this.#overdueThrough = this.#owner.session.inputBytes;
+      if (this.#lag?.starts(this.#offset, this.chunkAtMs) === true)
+        this.markOverdue(this.chunkAtMs);
       // AUTH, RESET and CONFIG SET, even by another client, can change the limits for the next command.
       decoder.authenticated = this.#owner.isLoggedIn;
       const buffered = decoder.bufferedBytes;
@@ -414,7 +442,8 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
       this.#host.dispatch(args, this.#owner);
     }
     this.#running = false;
-    if (this.pausedBy !== 0 || this.#lag !== null) this.#updateLag();
+    if (this.pausedBy !== 0 || this.#lag !== null || this.#host.intake.isWaiting(this))
+      this.#updateLag();
     const { transaction, watched } = this.#owner.session;
     const queuedBytes = (transaction?.bytes ?? 0) + (watched?.bytes ?? 0);
     if (queuedBytes !== this.queuedBytes) this.#countQueued(queuedBytes);
@@ -429,11 +458,14 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
   }
 
   #updateLag(): void {
-    if (this.#decoder.bufferedBytes === 0 || !this.#waitsForNode) return this.#endLag();
+    const hasInput = this.#decoder.bufferedBytes > 0 || (this.pausedBy & PAUSE.fairQueue) !== 0;
+    if (!hasInput || !this.#waitsForNode) return this.#endLag();
     const { db, inputBytes } = this.#owner.session;
-    this.#lag ??= new InputLag(this.#host.intake.lag, tenantOf(db), this.chunkAtMs);
+    this.#lag ??= new InputLag(this.#host.intake.overload, tenantOf(db), this.chunkAtMs);
     this.#lag.isAtBarrier =
       (this.pausedBy & (PAUSE.postponed | PAUSE.fairQueue)) === PAUSE.postponed;
+    if (this.#overdue !== null) this.#overdue.isShedding = true;
+    this.#lag.isThrottled ||= (this.pausedBy & PAUSE.backPressure) !== 0;
     this.#lag.arrived(inputBytes, this.chunkAtMs);
   }
 

@@ -5,7 +5,6 @@ import type { ClientPause } from "../admission/client-pause.ts";
 import type { Connection } from "./connection.ts";
 import { holdsPresenceLock } from "../messages/presence-locks.ts";
 import type { PubSub } from "../messages/pubsub.ts";
-import type { TenantTraffic } from "../tenants/tenant-traffic.ts";
 
 interface NodeState {
   readonly nowMs: Millis;
@@ -18,7 +17,7 @@ interface NodeState {
 
 export function sweepConnection(
   connection: Connection,
-  server: { readonly pause: ClientPause; readonly traffic: TenantTraffic; readonly pubsub: PubSub },
+  server: { readonly pause: ClientPause; readonly pubsub: PubSub },
   { nowMs, idleMsMax, isUnready, isQuarantined, mayBeRemoved }: NodeState,
 ): void {
   if (connection.closeIfOverLimit() || connection.lifecycle.closeIfOverdue()) return;
@@ -38,7 +37,7 @@ export function sweepConnection(
     connection.kill();
     return;
   }
-  if (server.pause.has(connection) || server.traffic.waitedMs(connection) !== null) return;
+  if (server.pause.has(connection) || connection.input.delayedMs !== null) return;
   const idleMs = nowMs - connection.session.lastCommandAtMs;
   // As in Redis, subscribers are exempt from the idle timeout.
   if (idleMsMax > 0 && idleMs > idleMsMax && connection.isIdle && !connection.isSubscribed) {

@@ -23,7 +23,7 @@ import { REPLY_FAILED, WAIT_LOST, WAIT_STOPPED } from "../../group/error-replies
 import type { RequestTrace } from "../../group/request-trace.ts";
 import type { AnonymousClient, AnonymousMemory } from "../admission/anonymous-memory.ts";
 import { UNSENT_WEIGHT } from "../admission/anonymous-memory.ts";
-import type { Blocker, InputHost } from "./connection-input.ts";
+import type { Blocker, InputHost, Release } from "./connection-input.ts";
 import { ConnectionInput, PAUSE } from "./connection-input.ts";
 import { ConnectionLifecycle } from "./connection-lifecycle.ts";
 import type { OutputHost } from "./connection-output.ts";
@@ -350,20 +350,13 @@ export class Connection implements ReplyOwner, Subscriber, AnonymousClient {
   onceConfirmed(command: () => void): void {
     this.inOrder(() => {
       if (this.lane.unconfirmedGroups === 0) command();
-      else {
-        this.holdBack(command);
-        this.lane.onConfirmed = () => this.release();
-      }
+      else this.lane.onConfirmed = this.holdBack(command);
     });
   }
 
-  /** Like {@link inOrder}, but the command also waits until {@link release} is called. */
-  holdBack(command: () => void): void {
-    this.input.holdBack(command);
-  }
-
-  release(): void {
-    this.input.release();
+  /** Like {@link inOrder}, but the command also waits until it is released. */
+  holdBack(command: () => void): Release {
+    return this.input.holdBack(command);
   }
 
   /** Registers the request that {@link block} waits for. Does nothing if the wait has already ended. */

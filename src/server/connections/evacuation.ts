@@ -8,6 +8,7 @@ import type { Millis } from "../../base/ids.ts";
 import type { Clock } from "../../base/ports.ts";
 import { lookup } from "../../commands/table.ts";
 import { isAllowed } from "../../commands/traits.ts";
+import type { Release } from "./connection-input.ts";
 import type { Connection, ConnectionHost } from "./connection.ts";
 
 /** The time for a client to read its last reply. Closing proves that sooner, but pools do not watch idle connections. */
@@ -23,7 +24,7 @@ export class Evacuation {
   /** The closing connections whose replies the evacuation waits for. */
   readonly #closing = new Set<Connection>();
   /** The connections with a command that waits. */
-  readonly #delayed = new Set<Connection>();
+  readonly #delayed = new Map<Connection, Release>();
   /** When a reply was last seen to be outstanding. */
   #owedAtMs: Millis;
 
@@ -55,8 +56,8 @@ export class Evacuation {
     const spec = lookup(args)?.root;
     if (spec === undefined || connection.session.listener === "sentinel") return false;
     if (spec.name.startsWith("paxos.") || isAllowed(spec, "evacuation")) return false;
-    this.#delayed.add(connection);
-    connection.holdBack(() => host.dispatch(args, connection));
+    const release = connection.holdBack(() => host.dispatch(args, connection));
+    this.#delayed.set(connection, release);
     return true;
   }
 
@@ -75,12 +76,12 @@ export class Evacuation {
       else if (connection.owesReplies && elapsedMs < limitMs) this.#owedAtMs = nowMs;
     }
     if (this.#closing.size > 0 && nowMs - this.#owedAtMs < READ_MS) return false;
-    for (const connection of this.#delayed) this.clientLeft(connection);
+    for (const connection of this.#delayed.keys()) this.clientLeft(connection);
     return true;
   }
 
   /** Runs the waiting commands. */
   cancel(): void {
-    for (const connection of this.#delayed) connection.release();
+    for (const release of this.#delayed.values()) release();
   }
 }

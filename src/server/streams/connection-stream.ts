@@ -26,8 +26,6 @@ export interface ConnectionStream {
   readonly socket: Pick<StreamSocket, "memoryBytes">;
   /** The command that was decoded last. */
   readonly current: StreamCommand;
-  /** True if the command after {@link current} may have run on another node. */
-  readonly isResending: boolean;
   /** True if another node could continue the connection from its last reply. */
   readonly isResumable: boolean;
   /** Why the stream has left this node. Null unless the application's connection may continue on another. */

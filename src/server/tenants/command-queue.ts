@@ -9,6 +9,8 @@
  */
 import type { Millis } from "../../base/ids.ts";
 import type { Clock, Scheduler } from "../../base/ports.ts";
+import type { Overload } from "../admission/overload.ts";
+import { WAIT_MS_MAX } from "../admission/overload.ts";
 import type { Command, Estimates } from "./estimates.ts";
 import { COMMAND_MS } from "./estimates.ts";
 import { FairQueue } from "./fair-queue.ts";
@@ -53,11 +55,16 @@ export const NOTICE_MS = { least: 10, most: 100 };
 const CHECK_MS: Millis = 5;
 
 export interface Waiter {
+  /** True if the command may renew or release a lock. It goes before its flow's other commands. */
+  readonly isUrgent: boolean;
   /** True if the client no longer waits, so the command must not start. */
   isGone(): boolean;
+  /** True if the command must leave the queue unless it can start now. */
+  isOverdue(nowMs: Millis): boolean;
   /** False while it is unknown whether the client still waits. */
   isReady(): boolean;
-  start(started: StartedCommand): void;
+  /** `started` is null if the command has left the queue without starting. */
+  dequeued(started: StartedCommand | null): void;
 }
 
 export interface StartedCommand {
@@ -99,6 +106,7 @@ export class CommandQueue {
   readonly #scheduler: Pick<Scheduler, "after" | "defer">;
   readonly #readReports: () => void;
   readonly #busyMs: () => Millis;
+  readonly #isOverloaded: (nowMs: Millis) => boolean;
   readonly #flows: Pick<Flows, "isShared" | "nodesOf">;
   readonly #estimates: Estimates;
   readonly #rota: LongCommandRota;
@@ -120,6 +128,7 @@ export class CommandQueue {
       readonly scheduler: Pick<Scheduler, "after" | "defer">;
       readonly readReports: () => void;
       readonly busyMs?: () => Millis;
+      readonly overload?: Pick<Overload, "isOn">;
     },
     flows: Pick<Flows, "isShared" | "nodesOf">,
     estimates: Estimates,
@@ -129,6 +138,7 @@ export class CommandQueue {
     this.#scheduler = ports.scheduler;
     this.#readReports = ports.readReports;
     this.#busyMs = ports.busyMs ?? (() => 0);
+    this.#isOverloaded = (nowMs) => ports.overload?.isOn(nowMs) === true;
     this.#flows = flows;
     this.#estimates = estimates;
     this.#rota = rota;
@@ -137,7 +147,7 @@ export class CommandQueue {
   /** Starts a command if it need not wait. Returns `untracked` if its reply is of no interest either. */
   tryStart(command: Command, nowMs: Millis): StartedCommand | "untracked" | "wait" {
     const estimateMs = this.#estimates.of(command);
-    if (estimateMs <= NEGLIGIBLE_MS && !this.#flows.isShared) {
+    if (estimateMs <= NEGLIGIBLE_MS && !this.#flows.isShared && !this.#isOverloaded(nowMs)) {
       command.flow.workMs += estimateMs;
       return "untracked";
     }
@@ -153,7 +163,11 @@ export class CommandQueue {
   /** Queues a command for which {@link tryStart} has returned `wait`. */
   wait(command: Command, waiter: Waiter): void {
     const waiting = { command, waiter, sinceMs: this.#clock.monotonicMs() };
-    this.#windowOf(command, this.#estimates.of(command)).queue.push(command.flow, waiting);
+    this.#windowOf(command, this.#estimates.of(command)).queue.push(
+      command.flow,
+      waiting,
+      waiter.isUrgent,
+    );
     command.flow.queued += 1;
     this.#serveSoon();
   }
@@ -170,7 +184,12 @@ export class CommandQueue {
     if ((window.unansweredMs.get(flow) ?? 0) < RESERVED_MS) return true;
     const idleMs = window === this.#windows.short ? this.#idle.part * this.#latencyMs : 0;
     const extraMs = LATENCY_PART * idleMs;
-    return isNext && window.totalMs < extraMs + (isShared ? SHARED_WINDOW_MS : ALONE_WINDOW_MS);
+    // In an overload, late replies show that the estimates are too low, and that renewals wait in the log.
+    const scale = this.#isOverloaded(nowMs) ? Math.min(1, WAIT_MS_MAX / this.#latencyMs) : 1;
+    const sizeMs = isShared
+      ? SHARED_WINDOW_MS
+      : Math.max(SHARED_WINDOW_MS, scale * ALONE_WINDOW_MS);
+    return isNext && window.totalMs < extraMs + sizeMs;
   }
 
   #needsRota(command: Command, window: Window): boolean {
@@ -275,28 +294,29 @@ export class CommandQueue {
 
   /** Returns false if no command of the window can leave its queue. */
   #startNext(window: Window, nowMs: Millis): boolean {
+    const mayGoOn = ({ command, waiter }: Waiting): boolean =>
+      this.#windowOf(command, this.#estimates.of(command)) !== window ||
+      (this.#hasRoom(window, command.flow, nowMs, true) &&
+        this.#isFirst(command, window, nowMs) &&
+        waiter.isReady());
     const waiting = window.queue.next(
-      ({ command, waiter }) =>
-        waiter.isGone() ||
-        this.#windowOf(command, this.#estimates.of(command)) !== window ||
-        (this.#hasRoom(window, command.flow, nowMs, true) &&
-          this.#isFirst(command, window, nowMs) &&
-          waiter.isReady()),
+      (one) => one.waiter.isGone() || mayGoOn(one) || one.waiter.isOverdue(nowMs),
     );
     if (waiting === undefined) return false;
     const { command, waiter } = waiting;
     const { flow } = command;
     const estimateMs = this.#estimates.of(command);
-    const target = waiter.isGone() ? null : this.#windowOf(command, estimateMs);
+    const target =
+      waiter.isGone() || !mayGoOn(waiting) ? null : this.#windowOf(command, estimateMs);
     if (target === window) window.queue.charge(flow, estimateMs);
     window.queue.shift(flow);
     if (target !== null && target !== window) {
-      target.queue.push(flow, waiting);
+      target.queue.push(flow, waiting, waiter.isUrgent);
       return true;
     }
     flow.queued -= 1;
     flow.waitedMs += Math.max(0, nowMs - waiting.sinceMs);
-    if (target !== null) waiter.start(this.#start(command, window, estimateMs, nowMs));
+    waiter.dequeued(target === null ? null : this.#start(command, window, estimateMs, nowMs));
     return true;
   }
 }

@@ -1,7 +1,11 @@
 /**
  * Start-time fair queueing: each flow has a queue in arrival order, and the flow that has been charged least goes next.
+ * Urgent items go first within their flow.
  * A flow that begins to wait starts level with the least charged of the waiting flows, so idle time earns no credit.
  */
+
+/** After this many urgent items in a row, another item gets its turn, so that a bulk delete starves nothing. */
+export const URGENT_IN_A_ROW_MAX = 64;
 
 interface Link<Item> {
   readonly item: Item;
@@ -11,6 +15,9 @@ interface Link<Item> {
 interface Backlog<Item> {
   head: Link<Item>;
   tail: Link<Item>;
+  /** The last of the urgent items at the head, and the urgent items that have passed the item after it. */
+  lastUrgent: Link<Item> | null;
+  passed: number;
 }
 
 export class FairQueue<Flow, Item> {
@@ -23,19 +30,29 @@ export class FairQueue<Flow, Item> {
     return this.#backlogs.size === 0;
   }
 
-  push(flow: Flow, item: Item): void {
-    const link = { item, next: null };
+  push(flow: Flow, item: Item, isUrgent = false): void {
+    const link: Link<Item> = { item, next: null };
     const backlog = this.#backlogs.get(flow);
     if (backlog === undefined) {
-      this.#backlogs.set(flow, { head: link, tail: link });
+      const lastUrgent = isUrgent ? link : null;
+      this.#backlogs.set(flow, { head: link, tail: link, lastUrgent, passed: 0 });
       this.#tags.set(flow, Math.max(this.#tags.get(flow) ?? 0, this.#virtualTime));
       return;
     }
-    backlog.tail.next = link;
-    backlog.tail = link;
+    if (isUrgent && ++backlog.passed > URGENT_IN_A_ROW_MAX) {
+      backlog.lastUrgent =
+        backlog.lastUrgent === null ? backlog.head : (backlog.lastUrgent.next ?? backlog.tail);
+      backlog.passed = 1;
+    }
+    const before = isUrgent ? backlog.lastUrgent : backlog.tail;
+    link.next = before === null ? backlog.head : before.next;
+    if (before === null) backlog.head = link;
+    else before.next = link;
+    if (link.next === null) backlog.tail = link;
+    if (isUrgent) backlog.lastUrgent = link;
   }
 
-  /** Returns the oldest item of a flow. */
+  /** Returns the first item of a flow. */
   first(flow: Flow): Item | undefined {
     return this.#backlogs.get(flow)?.head.item;
   }
@@ -61,9 +78,10 @@ export class FairQueue<Flow, Item> {
     this.#tags.set(flow, (this.#tags.get(flow) ?? 0) + cost);
   }
 
-  /** Removes the oldest item of a flow. */
+  /** Removes the first item of a flow. */
   shift(flow: Flow): void {
     const backlog = this.#backlogs.get(flow);
+    if (backlog !== undefined && backlog.lastUrgent === backlog.head) backlog.lastUrgent = null;
     if (backlog?.head.next) backlog.head = backlog.head.next;
     else this.#backlogs.delete(flow);
     if (!this.isEmpty) return;

@@ -2,7 +2,6 @@
 import type { Millis } from "../../base/ids.ts";
 import { RATE_BURST_MS } from "../../base/limits.ts";
 import type { Clock, Scheduler } from "../../base/ports.ts";
-import type { ErrorReply } from "../../base/reply.ts";
 import { tenantAboveRate } from "../../commands/error-replies.ts";
 import type { Plan } from "../../commands/plan.ts";
 import type { ServerPort } from "../../commands/server-port.ts";
@@ -11,15 +10,17 @@ import type { Delivery, TenantMeter } from "../../group/tenant-meter.ts";
 import { workKind } from "../../group/tenant-meter.ts";
 import { tenantOf } from "../../machine/namespace.ts";
 import { isHeavy as isHeavyOperation } from "../../machine/operations/heavy.ts";
+import { classOf } from "../admission/classify.ts";
+import type { Overload } from "../admission/overload.ts";
+import type { Request, Verdict } from "../admission/request.ts";
+import { isResent } from "../admission/request.ts";
 import type { Connection } from "../connections/connection.ts";
 import { CommandQueue } from "./command-queue.ts";
 import { DeliveryQueue } from "./delivery-queue.ts";
-import type { Command } from "./estimates.ts";
 import { Estimates } from "./estimates.ts";
 import type { Flow } from "./flows.ts";
 import { Flows } from "./flows.ts";
 import { MeasuredWork } from "./measured-work.ts";
-import { excessOf } from "./rate-excess.ts";
 import type { Peers } from "./tenant-rates.ts";
 import { TenantRates } from "./tenant-rates.ts";
 import { LongCommandRota } from "./long-command-rota.ts";
@@ -35,19 +36,15 @@ const UNQUEUED: ReadonlySet<Plan["kind"]> = new Set([
   ...(["paxos", "nodes", "shutdown", "close", "silent"] as const),
 ]);
 
+const EXCESS = { upkeep: "admit", ambiguous: "delay", work: "refuse" } as const;
+
 interface Ports {
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly scheduler: Pick<Scheduler, "after" | "defer">;
   /** Delays the input of all connections if the process has just been paused; see `StaleInput`. */
   readonly detectPause: () => void;
   readonly busyMs?: () => Millis;
-}
-
-/** A series of delayed commands of one connection, each of which arrived before the previous one started. */
-interface Backlog {
-  readonly sinceMs: Millis;
-  /** The bytes that the connection had received when the latest command started. Null while that command is delayed. */
-  receivedBytes: number | null;
+  readonly overload?: Pick<Overload, "isOn">;
 }
 
 export class TenantTraffic implements TenantMeter {
@@ -62,7 +59,6 @@ export class TenantTraffic implements TenantMeter {
   readonly #measured = new MeasuredWork();
   readonly #commands: CommandQueue;
   readonly #deliveries: DeliveryQueue;
-  readonly #backlogs = new WeakMap<Connection, Backlog>();
   #readAtMs = -Infinity;
   #readText = "";
   #isTelling = false;
@@ -79,48 +75,77 @@ export class TenantTraffic implements TenantMeter {
     this.#deliveries = new DeliveryQueue(ports, this.flows);
   }
 
-  /**
-   * Returns null if the connection's current command may start now, or the error with which RATE refuses it. Otherwise
-   * the caller must pass a function that starts the command to the returned function.
-   */
-  admit(plan: Plan, connection: Connection): ErrorReply | ((start: () => void) => void) | null {
+  /** The gate of a tenant's RATE. */
+  rate(request: Request): Verdict {
+    const { plan, connection } = request;
     const { session, commandAtMs: nowMs } = connection;
     const db = tenantOf(session.db);
-    if ((db === 0 && !session.usesData) || UNQUEUED.has(plan.kind)) return null;
-    if (nowMs - this.#readAtMs >= READ_MS) this.#readReports(nowMs, false);
-    const flow = this.flows.get(db === 0 || session.isVisitor ? session.user : db);
-    if (plan.kind !== "reply" && this.flows.activate(flow, nowMs)) this.#tellSoon();
+    if (db === 0 || request.isRated || request.isRefused || UNQUEUED.has(plan.kind)) return null;
+    request.isRated = true;
     // Logins, PING and other commands that this node answers by itself are free, unless MULTI has queued them.
     const isFree =
       session.rated === "none" || (plan.kind === "reply" && session.transaction === null);
-    const limit = db === 0 || isFree ? null : this.port?.tenants.rate(db);
-    let delayMs = 0;
-    let refusal: ErrorReply | null = null;
-    if (limit) {
-      if (session.rated === "next") session.rated = "none";
-      const usual = excessOf(plan, session);
-      // A resent command may have run, so its client needs the result.
-      const isResent = connection.stream?.current.name?.isResent === true;
-      const excess = usual === "refuse" && isResent ? "delay" : usual;
-      const waitMs = this.rates.request(db, limit.rate, excess, nowMs, isResent);
-      if (excess !== "refuse") delayMs = waitMs;
-      else if (waitMs > 0) refusal = tenantAboveRate(limit.name, limit.rate, waitMs);
-    }
-    const isExec = plan.kind !== "reply" && session.lastCommand === "exec";
-    const kind = refusal !== null ? "reply" : isExec ? "transaction" : this.#kindOf(plan, flow);
-    const isScript = refusal === null && (isExec || plan.kind === "script");
-    const isHeavy = isScript || (refusal === null && isHeavyPlan(plan));
-    const command = { flow, db, kind, isHeavy, isScript, bytes: connection.input.commandBytes };
-    if (delayMs === 0 && this.#tryStart(command, connection, nowMs)) return refusal;
-    return this.#delayer(command, connection, { delayMs, refusal });
+    const limit = isFree ? null : this.port?.tenants.rate(db);
+    if (!limit) return null;
+    if (session.rated === "next") session.rated = "none";
+    const usual = EXCESS[classOf(plan, session)];
+    const excess = usual === "refuse" && isResent(request) ? "delay" : usual;
+    const waitMs = this.rates.request(db, limit.rate, excess, nowMs, isResent(request));
+    if (waitMs === 0) return null;
+    if (excess === "refuse")
+      return { kind: "reply", reply: tenantAboveRate(limit.name, limit.rate, waitMs) };
+    const flow = this.#flowOf(request, db);
+    flow.queued += 1;
+    const until = (resume: () => void): void =>
+      void this.#ports.scheduler.after(Math.ceil(waitMs), () => {
+        flow.queued -= 1;
+        flow.waitedMs += waitMs;
+        resume();
+      });
+    return { kind: "hold", until };
   }
 
-  /** Returns how long the connection's pipeline has been delayed, or null if its current command is not delayed. */
-  waitedMs(connection: Connection): Millis | null {
-    const backlog = this.#backlogs.get(connection);
-    return backlog?.receivedBytes === null
-      ? this.#ports.clock.monotonicMs() - backlog.sinceMs
-      : null;
+  /** The gate of the fair queue. `isUrgent` is called only for a command that must wait. */
+  queue(request: Request, isUrgent: (request: Request) => boolean): Verdict {
+    const { plan, connection, wasHeld } = request;
+    const { session, input, lifecycle, commandAtMs: nowMs } = connection;
+    const db = tenantOf(session.db);
+    if ((db === 0 && !session.usesData) || UNQUEUED.has(plan.kind)) return null;
+    if (nowMs - this.#readAtMs >= READ_MS) this.#readReports(nowMs, false);
+    const flow = this.#flowOf(request, db);
+    const isExec = plan.kind !== "reply" && session.lastCommand === "exec";
+    const kind = isExec ? "transaction" : this.#kindOf(plan, flow);
+    const isScript = isExec || plan.kind === "script";
+    const isHeavy = isScript || isHeavyPlan(plan);
+    const command = { flow, db, kind, isHeavy, isScript, bytes: input.commandBytes };
+    const { clock, detectPause } = this.#ports;
+    // After a delay, the client may have left, which only the queue checks.
+    const started = wasHeld ? "wait" : this.#commands.tryStart(command, nowMs);
+    if (typeof started !== "string") connection.started = started;
+    if (started !== "wait") return null;
+    const goesFirst = isUrgent(request);
+    const until = (resume: (outcome?: "restart") => void): void =>
+      this.#commands.wait(command, {
+        isUrgent: goesFirst || (!request.isExempt && input.overdue !== null),
+        isGone: () => lifecycle.isClosed || lifecycle.isEnding,
+        isOverdue: (atMs) => {
+          if (goesFirst || request.isExempt || input.isReadFirst) return false;
+          if (input.overdue === null) input.markOverdue(atMs);
+          return input.overdue !== null;
+        },
+        isReady: () => {
+          detectPause();
+          return !input.isReadFirst;
+        },
+        dequeued: (running) => {
+          connection.started = running;
+          const waitedMs = input.delayedMs ?? 0;
+          if (!wasHeld && waitedMs > RATE_BURST_MS)
+            this.rates.paused(waitedMs, clock.monotonicMs());
+          resume(running === null ? "restart" : undefined);
+        },
+      });
+    return { kind: "hold", until, isQueued: true };
   }
 
   /** Writes a connection's output. One message can cause thousands of writes, so those of subscribers take turns. */
@@ -166,10 +191,10 @@ export class TenantTraffic implements TenantMeter {
     return [...words.flat(), ...this.#rota.report()].join(" ");
   }
 
-  #tryStart(command: Command, connection: Connection, nowMs: Millis): boolean {
-    const started = this.#commands.tryStart(command, nowMs);
-    if (typeof started !== "string") connection.started = started;
-    return started !== "wait";
+  #flowOf({ plan, connection: { session, commandAtMs } }: Request, db: number): Flow {
+    const flow = this.flows.get(db === 0 || session.isVisitor ? session.user : db);
+    if (plan.kind !== "reply" && this.flows.activate(flow, commandAtMs)) this.#tellSoon();
+    return flow;
   }
 
   /** EVALSHA of an unknown script fails at once, which says nothing about the script's work. */
@@ -179,57 +204,6 @@ export class TenantTraffic implements TenantMeter {
     return body !== null || estimates.has(sha) || this.port?.script(sha) !== null
       ? sha
       : "noscript";
-  }
-
-  #delayer(
-    command: Command,
-    connection: Connection,
-    { delayMs, refusal }: { readonly delayMs: Millis; readonly refusal: ErrorReply | null },
-  ): (start: () => void) => void {
-    return (start) => {
-      connection.input.holdBack(
-        refusal === null ? start : () => connection.reply(refusal, []),
-        false,
-      );
-      this.#delay(command, connection, delayMs);
-    };
-  }
-
-  #delay(command: Command, connection: Connection, delayMs: Millis): void {
-    const { clock, scheduler, detectPause } = this.#ports;
-    const { input, lifecycle, session } = connection;
-    const last = this.#backlogs.get(connection);
-    const isBehind = session.inputBytes - input.unparsedBytes <= (last?.receivedBytes ?? 0);
-    const sinceMs = isBehind && last !== undefined ? last.sinceMs : clock.monotonicMs();
-    const backlog: Backlog = { sinceMs, receivedBytes: null };
-    this.#backlogs.set(connection, backlog);
-    const enqueue = (): void =>
-      this.#commands.wait(command, {
-        isGone: () => lifecycle.isClosed || lifecycle.isEnding,
-        isReady: () => {
-          detectPause();
-          return !input.isReadFirst;
-        },
-        start: (started) => {
-          backlog.receivedBytes = session.inputBytes;
-          connection.started = started;
-          const waitedMs = clock.monotonicMs() - sinceMs;
-          if (delayMs === 0 && waitedMs > RATE_BURST_MS)
-            this.rates.paused(waitedMs, sinceMs + waitedMs);
-          input.release();
-        },
-      });
-    if (delayMs === 0) {
-      input.queuesFairly();
-      enqueue();
-      return;
-    }
-    command.flow.queued += 1;
-    scheduler.after(Math.ceil(delayMs), () => {
-      command.flow.queued -= 1;
-      command.flow.waitedMs += delayMs;
-      enqueue();
-    });
   }
 
   #readReports(nowMs: Millis, isForced: boolean): void {

@@ -5,6 +5,7 @@
 import { FIRST_TENANT_DATABASE } from "../../../src/base/limits.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import type { Plan } from "../../../src/commands/plan.ts";
+import { Request } from "../../../src/server/admission/request.ts";
 import type { Connection } from "../../../src/server/connections/connection.ts";
 import { TenantTraffic } from "../../../src/server/tenants/tenant-traffic.ts";
 import { EventQueue } from "../event-queue.ts";
@@ -127,13 +128,7 @@ export class QueueRun {
     this.sent.push(sent);
     const db = typeof load.flow === "number" ? FIRST_TENANT_DATABASE + load.flow : 0;
     const lifecycle = { isClosed: false, isEnding: false };
-    const input = {
-      commandBytes: 0,
-      isReadFirst: false,
-      holdBack: (command: () => void) => (input.release = command),
-      queuesFairly: (): void => undefined,
-      release: (): void => undefined,
-    };
+    const input = { commandBytes: 0, isReadFirst: false, overdue: null, markOverdue: () => null };
     const session = { db, user: String(load.flow), usesData: true, lastCommand };
     const connection = { session, input, lifecycle, commandAtMs: nowMs } as unknown as Connection;
     const next = (): void => this.#in(load.thinkMs ?? 0, () => this.#send(index, node));
@@ -147,9 +142,11 @@ export class QueueRun {
     };
     const read = { kind: "operation", operation: { kind: "mget" } };
     const plan = load.isRead === true ? read : { kind: "script", sha, body: "" };
-    const verdict = traffic.admit(plan as Plan, connection);
-    if (typeof verdict !== "function") return start();
-    verdict(start);
+    const verdict = traffic.queue(new Request(plan as Plan, [], connection), () => false);
+    if (verdict?.kind !== "hold") return start();
+    verdict.until((outcome) => {
+      if (outcome === undefined) start();
+    });
     if (!this.#random.chance(1, 100)) return;
     this.#in(this.#random.below(50), () => {
       if (sent.startedMs !== Infinity) return;

@@ -1,7 +1,7 @@
-/** Which commands a tenant may still send above its RATE. */
+/** Which commands may renew or release a lock. */
 import * as assert from "uvu/assert";
 import { planCommand } from "../../src/commands/table.ts";
-import { excessOf } from "../../src/server/tenants/rate-excess.ts";
+import { classOf } from "../../src/server/admission/classify.ts";
 import { words } from "../commands/fakes.ts";
 import { Cluster } from "../commands/tenant-fixture.ts";
 import { suite } from "../support/suite.ts";
@@ -17,13 +17,13 @@ function assertAll(expected: string, entries: readonly string[]): void {
       .map((line) => planCommand(words(line), session, cluster.server));
     const plan = plans.at(-1) ?? assert.unreachable();
     assert.ok(plan && (plan.kind !== "reply" || /PING|SETNAME|MULTI/.test(entry)), entry);
-    assert.is(excessOf(plan, session), expected, entry);
+    assert.is(classOf(plan, session), expected, entry);
   }
 }
 
-suite("server/rate-excess", (test) => {
-  test("renewals, releases and the commands that set up a connection are admitted", () => {
-    assertAll("admit", [
+suite("server/classify", (test) => {
+  test("renewals, releases and the commands that set up a connection are upkeep", () => {
+    assertAll("upkeep", [
       ...["LOCK.RENEW k me 1000", "LOCK.RELEASE k me", "LOCK.SESSION", "LOCK.CANCEL 0-1"],
       ...["DEL k", "UNLINK k", "DELEX k IFEQ me", "DELIFEQ k me", "GETDEL k"],
       ...["PEXPIRE k 1000", "EXPIREAT k 1", "PERSIST k", "GETEX k PX 1000"],
@@ -35,20 +35,20 @@ suite("server/rate-excess", (test) => {
     ]);
   });
 
-  test("scripts and transactions, which may be either, are delayed", () => {
-    assertAll("delay", [
+  test("scripts and transactions, which may be either, are ambiguous", () => {
+    assertAll("ambiguous", [
       ...["EVAL return 0", `EVALSHA ${"a".repeat(40)} 0`, "SCRIPT LOAD return"],
       ...["WATCH k", "WATCH k; GET k", "MULTI; DEL k; EXEC"],
     ]);
   });
 
-  test("a push that may return a permit is delayed, and any other is refused", () => {
-    assertAll("delay", ["RPUSH k permit", "LPUSH k permit"]);
-    assertAll("refuse", ["RPUSH k a b", `LPUSH k ${"x".repeat(65)}`]);
+  test("a push that may return a permit is ambiguous, and any other is work", () => {
+    assertAll("ambiguous", ["RPUSH k permit", "LPUSH k permit"]);
+    assertAll("work", ["RPUSH k a b", `LPUSH k ${"x".repeat(65)}`]);
   });
 
-  test("acquisitions and reads are refused", () => {
-    assertAll("refuse", [
+  test("acquisitions and reads are work", () => {
+    assertAll("work", [
       ...[
         "SET k me NX PX 1000",
         "SET k me",

@@ -1,0 +1,170 @@
+/**
+ * Decides when commands have waited too long for the node. This is the only age limit.
+ *
+ * A queue that a burst has caused drains by itself, so a tenant is overloaded only once its queue is *standing*: it holds
+ * the input of {@link STANDING_MS}, either on many connections, or on one that TCP does not throttle as it does a bulk
+ * load. From then on, input is overdue after {@link WAIT_MS_MAX}, until nothing has waited that long for a while.
+ *
+ * Waits are measured on a clock that runs only while the tenant's waiting commands start, so a pause of the process or an
+ * election adds little to them.
+ */
+import type { GroupId, Millis } from "../../base/ids.ts";
+import { HEAVY_WINDOW_LATE_MS } from "../../base/limits.ts";
+
+/** The age limit in an overload. It is also the most that one interval between two starts adds to a wait. */
+export const WAIT_MS_MAX: Millis = 250;
+
+/** Half of the two seconds within which common libraries need the reply to a renewal. */
+export const STANDING_MS: Millis = 1_000;
+
+/** An overload ends this long after its last late command, and none begins this soon after a change of leader. */
+export const SETTLE_MS: Millis = 3_000;
+
+/** Up to this many connections of one tenant can run bulk loads without a refusal. */
+export const DEEP_PIPELINES_MAX = 32;
+
+/** Input that arrives within this time is one part, which counts from its first byte. */
+const PART_MS: Millis = WAIT_MS_MAX / 2;
+
+/** The input of one connection that has waited too long. */
+export interface OverdueInput {
+  /** The offset at which it ends. */
+  readonly through: number;
+  /** False until one of its commands has had to wait again. Until then, they use whatever room there is. */
+  isShedding: boolean;
+  /** The groups whose local replicas have every lock that was granted before this input. Null until that is checked. */
+  currentGroups: readonly GroupId[] | null;
+}
+
+/** The waiting connections of one tenant. */
+class Backlog {
+  connections = 0;
+  /** The {@link clock} when the latest waiting input arrived. */
+  arrivedMs: Millis = 0;
+  overloadedUntilMs = -Infinity;
+  #clockMs: Millis = 0;
+  #startedAtMs: Millis = 0;
+
+  clock(nowMs: Millis): Millis {
+    return this.#clockMs + Math.min(Math.max(0, nowMs - this.#startedAtMs), WAIT_MS_MAX);
+  }
+
+  commandStarts(nowMs: Millis): void {
+    this.#clockMs = this.clock(nowMs);
+    this.#startedAtMs = Math.max(this.#startedAtMs, nowMs);
+  }
+}
+
+export class Overload {
+  /** Returns a text that changes whenever a group loses or changes its leader. */
+  leaders = (): string => "";
+  readonly #backlogs = new Map<number, Backlog>();
+  #untilMs = -Infinity;
+  #leaders = "";
+  #settledAtMs = -Infinity;
+
+  /** True while any tenant is overloaded. */
+  isOn(nowMs: Millis): boolean {
+    return nowMs < this.#untilMs;
+  }
+
+  /** Call this once per second. */
+  checkLeaders(nowMs: Millis): void {
+    const leaders = this.leaders();
+    if (leaders !== this.#leaders) this.#settledAtMs = nowMs + SETTLE_MS;
+    this.#leaders = leaders;
+  }
+
+  backlogOf(tenant: number): Backlog {
+    const backlog = this.#backlogs.get(tenant) ?? new Backlog();
+    this.#backlogs.set(tenant, backlog);
+    return backlog;
+  }
+
+  /** Begins or extends a tenant's overload. After a failover, only an overload that it has interrupted continues. */
+  declare(backlog: Backlog, nowMs: Millis): void {
+    if (nowMs >= backlog.overloadedUntilMs + SETTLE_MS) {
+      this.checkLeaders(nowMs);
+      if (nowMs < this.#settledAtMs) return;
+    }
+    backlog.overloadedUntilMs = this.#untilMs = nowMs + SETTLE_MS;
+  }
+}
+
+/** The waiting time of one connection, while it has input that waits. Offsets count all bytes that it has received. */
+export class InputLag {
+  /** True while the wait is for a pipeline barrier. That takes a round trip on an idle node too, so only a late reply counts. */
+  isAtBarrier = false;
+  /** True once the connection has filled its input buffer. */
+  isThrottled = false;
+  readonly #overload: Overload;
+  readonly #backlog: Backlog;
+  /** The end of each part of the input, and the connection's total wait at its arrival. Oldest first. */
+  readonly #parts: { through: number; readonly waitedMs: Millis }[] = [];
+  /** When the last command started, the tenant's clock then, and the connection's total wait until then. */
+  #startedAtMs: Millis;
+  #clockMs: Millis;
+  #waitedMs: Millis = 0;
+
+  constructor(overload: Overload, tenant: number, nowMs: Millis) {
+    const backlog = overload.backlogOf(tenant);
+    if (backlog.connections === 0) backlog.commandStarts(nowMs);
+    backlog.connections += 1;
+    this.#overload = overload;
+    this.#backlog = backlog;
+    this.#startedAtMs = nowMs;
+    this.#clockMs = backlog.clock(nowMs);
+  }
+
+  /** Records that the input up to the offset `through` has arrived. */
+  arrived(through: number, nowMs: Millis): void {
+    const last = this.#parts.at(-1);
+    if (last?.through === through) return;
+    this.#backlog.arrivedMs = this.#backlog.clock(nowMs);
+    const waitedMs = this.#waitedBy(nowMs);
+    if (last !== undefined && waitedMs - last.waitedMs < PART_MS) last.through = through;
+    else this.#parts.push({ through, waitedMs });
+  }
+
+  /** Records that the commands before `offset` have started. Returns true if the tenant is overloaded. */
+  starts(offset: number, nowMs: Millis): boolean {
+    const backlog = this.#backlog;
+    backlog.commandStarts(nowMs);
+    this.#waitedMs = this.#waitedBy(nowMs);
+    this.#startedAtMs = nowMs;
+    this.#clockMs = backlog.clock(nowMs);
+    const ageMs = this.#waitedMs - (this.#parts[0]?.waitedMs ?? Infinity);
+    if (ageMs >= WAIT_MS_MAX && this.#isStanding(ageMs)) this.#overload.declare(backlog, nowMs);
+    while ((this.#parts[0]?.through ?? Infinity) <= offset) this.#parts.shift();
+    return nowMs < backlog.overloadedUntilMs;
+  }
+
+  /** Returns the input that has waited too long. It excludes the newest part, which can use the room that comes next. */
+  overdue(nowMs: Millis): OverdueInput | null {
+    const backlog = this.#backlog;
+    if (nowMs >= backlog.overloadedUntilMs) return null;
+    const totalMs = this.#waitedBy(nowMs);
+    if (totalMs - (this.#parts[0]?.waitedMs ?? Infinity) < WAIT_MS_MAX) return null;
+    if (!this.isThrottled || backlog.connections > DEEP_PIPELINES_MAX)
+      this.#overload.declare(backlog, nowMs);
+    const last = this.#parts.findLast(({ waitedMs }) => totalMs - waitedMs >= PART_MS);
+    return { through: last?.through ?? 0, isShedding: false, currentGroups: null };
+  }
+
+  end(): void {
+    this.#backlog.connections -= 1;
+  }
+
+  #isStanding(ageMs: Millis): boolean {
+    if (!this.isThrottled && this.#parts.length * PART_MS >= STANDING_MS) return true;
+    // A burst that nothing follows may take twice as long.
+    const quietMs = Math.min(ageMs, this.#clockMs - this.#backlog.arrivedMs);
+    return this.#backlog.connections > DEEP_PIPELINES_MAX && ageMs - quietMs / 2 >= STANDING_MS;
+  }
+
+  #waitedBy(nowMs: Millis): Millis {
+    if (this.isAtBarrier && nowMs - this.#startedAtMs <= HEAVY_WINDOW_LATE_MS)
+      return this.#waitedMs;
+    return this.#waitedMs + this.#backlog.clock(nowMs) - this.#clockMs;
+  }
+}
