@@ -25,6 +25,8 @@ type Candidate struct {
 	Data     string        // More text for observers, such as an address.
 	Priority int           // As in [Options].
 	Wait     time.Duration // Limits the campaign. By default, it lasts until its context is done.
+	TTL      time.Duration // As in [Options].
+	MaxHold  time.Duration // As in [Options].
 }
 
 // Leader is the leader as observers see it.
@@ -42,23 +44,38 @@ func (c *Client) Campaign(ctx context.Context, key string, candidate Candidate) 
 		args = []any{"DATA", candidate.Data}
 	}
 	options := Options{Wait: cmp.Or(candidate.Wait, forever), Priority: candidate.Priority}
+	options.TTL, options.MaxHold = candidate.TTL, candidate.MaxHold
 	return c.hold(ctx, []string{key}, candidate.Name+":", options, args...)
+}
+
+// Proclaim replaces the data that observers see, and keeps the token. Only [ErrLost] means that the lock is lost.
+func (l *Lock) Proclaim(ctx context.Context, data string) error {
+	if err := l.Err(); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(l.held, cancel)()
+	err := l.renew(ctx, time.Now().Add(requestTime), "DATA", data)
+	if err == redis.Nil {
+		l.end(errGone)
+	}
+	return cmp.Or(l.Err(), err)
 }
 
 // Observe yields the current leader and then each change, or nil while there is no leader. It can skip a short term.
 // After the first value, it waits out any outage. An error, such as that of ctx, is the last value.
 func (c *Client) Observe(ctx context.Context, key string) iter.Seq2[*Leader, error] {
 	return func(yield func(*Leader, error) bool) {
-		s := requester{client: c, key: key}
-		limit, cancel := context.WithTimeoutCause(ctx, requestTime, ErrUnavailable)
-		defer cancel()
+		s := requester{client: c, key: key, ttl: c.ttl}
 		last, version := Leader{Token: -1}, any(nil)
-		for ; ; limit = ctx {
+		for limit := requestTime; ; limit = forever {
 			req := request{commands: [][]any{{"LOCK.WATCH", key, 0}}}
 			if version != nil {
 				req = request{commands: [][]any{{"LOCK.WATCH", key, version, "WAIT", round.Milliseconds()}}, blocks: round}
 			}
-			r := s.send(limit, req)
+			req.limit = time.Now().Add(limit)
+			r := s.send(ctx, req)
 			if r.err == redis.Nil {
 				version = nil // Read the state again, because a cluster that was replaced has lower versions.
 				continue
@@ -83,14 +100,4 @@ func (c *Client) Observe(ctx context.Context, key string) iter.Seq2[*Leader, err
 			}
 		}
 	}
-}
-
-// field returns nil unless value is a list of names and values that has this name.
-func field(value any, name string) any {
-	for index := 0; element(value, index) != nil; index += 2 {
-		if element(value, index) == name {
-			return element(value, index+1)
-		}
-	}
-	return nil
 }

@@ -36,6 +36,10 @@ func outcome(err error, success string) string {
 		return "not-acquired"
 	case errors.Is(err, paxlock.ErrUnavailable):
 		return "unavailable"
+	case errors.Is(err, paxlock.ErrClosed):
+		return "closed"
+	case errors.Is(err, paxlock.ErrDeadlock):
+		return "deadlock"
 	case errors.Is(err, context.Canceled):
 		return "cancelled"
 	}
@@ -49,18 +53,20 @@ func acquire(ctx context.Context, client *paxlock.Client, keys []string, waitMs 
 		terms[name] = value
 	}
 	number := func(name string) int { return must(strconv.Atoi(cmp.Or(terms[name], "0"))) }
+	ttl, hold := time.Duration(number("ttl"))*time.Millisecond, time.Duration(number("hold"))*time.Millisecond
 	wait, _ := time.ParseDuration(waitMs + "ms")
 	if name := terms["candidate"]; name != "" {
 		if waitMs == "0" {
 			wait = time.Nanosecond
 		}
-		return client.Campaign(ctx, keys[0], paxlock.Candidate{Name: name, Data: terms["data"], Wait: wait})
+		return client.Campaign(ctx, keys[0], paxlock.Candidate{Name: name, Data: terms["data"], Wait: wait, TTL: ttl, MaxHold: hold})
 	}
 	if len(keys) == 1 && len(terms) == 0 {
 		return client.Acquire(ctx, keys[0], wait)
 	}
 	return client.AcquireWith(ctx, paxlock.Options{
 		Wait: wait, Shared: terms["shared"] != "", Permits: number("permits"), Limit: number("limit"), Priority: number("priority"),
+		TTL: ttl, MaxHold: hold, Owner: terms["owner"],
 	}, keys...)
 }
 
@@ -77,7 +83,7 @@ func observe(ctx context.Context, job string, client *paxlock.Client, key string
 	return nil
 }
 
-func hold(ctx context.Context, job string, client *paxlock.Client, args []string, inbox chan string) error {
+func hold(ctx context.Context, job string, client *paxlock.Client, args []string, inbox chan []string) error {
 	keys := strings.Split(args[0], ",")
 	lock, err := acquire(ctx, client, keys, args[1], args[2:])
 	if err != nil {
@@ -94,15 +100,27 @@ func hold(ctx context.Context, job string, client *paxlock.Client, args []string
 			fmt.Println(job, "notified")
 		}
 	})
-	for <-inbox == "check" {
-		fmt.Println(job, "checked", outcome(lock.Err(), "held"))
+	for revoked := lock.Revoked(); ; {
+		select {
+		case <-revoked:
+			revoked = nil
+			fmt.Println(job, "revoked")
+		case words := <-inbox:
+			switch words[0] {
+			case "check":
+				fmt.Println(job, "checked", outcome(lock.Err(), "held"))
+			case "proclaim":
+				fmt.Println(job, "proclaimed", outcome(lock.Proclaim(ctx, strings.Join(words[2:], " ")), "done"))
+			default:
+				return lock.Release()
+			}
+		}
 	}
-	return lock.Release()
 }
 
 func main() {
 	clients := map[string]*paxlock.Client{}
-	inboxes := map[string]chan string{}
+	inboxes := map[string]chan []string{}
 	cancels := map[string]context.CancelFunc{}
 	configure := func(*redis.Options) {}
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
@@ -118,9 +136,9 @@ func main() {
 			}
 		case "client":
 			clients[name] = must(paxlock.NewWithOptions(must(time.ParseDuration(args[0]+"ms")), configure, args[1:]...))
-		case "acquire", "observe", "priorities":
+		case "acquire", "observe", "priorities", "limit", "close":
 			ctx, cancel := context.WithCancel(context.Background())
-			client, inbox := clients[args[0]], make(chan string, 8)
+			client, inbox := clients[args[0]], make(chan []string, 8)
 			inboxes[name], cancels[name] = inbox, cancel
 			go func() {
 				switch command {
@@ -128,6 +146,11 @@ func main() {
 					fmt.Println(name, "ended", outcome(hold(ctx, name, client, args[1:], inbox), "released"))
 				case "observe":
 					fmt.Println(name, "ended", outcome(observe(ctx, name, client, args[1]), "done"))
+				case "limit":
+					fmt.Println(name, "ended", outcome(client.SetLimit(ctx, args[1], must(strconv.Atoi(args[2]))), "done"))
+				case "close":
+					client.Close()
+					fmt.Println(name, "ended done")
 				default:
 					fmt.Println(name, "ended", outcome(client.EnablePriorities(ctx, args[1]), "done"))
 				}
@@ -135,7 +158,7 @@ func main() {
 		case "cancel":
 			cancels[name]()
 		default:
-			inboxes[name] <- command
+			inboxes[name] <- words
 		}
 	}
 }
