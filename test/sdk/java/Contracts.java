@@ -38,7 +38,8 @@ public final class Contracts {
     List<Step> steps = List.of(
         Contracts::reentry, Contracts::exclusion, Contracts::interruption, Contracts::uninterruptedLock,
         Contracts::readers, Contracts::downgrade, Contracts::upgrade, Contracts::loss, Contracts::lossBeforeDowngrade,
-        Contracts::lockAfterFailedDowngrade);
+        Contracts::lockAfterFailedDowngrade, Contracts::deadlock, Contracts::endedThread, Contracts::closeInBlock,
+        Contracts::closeWithHandles);
     var running = new ArrayList<Other<?>>();
     for (Step step : steps) running.add(start(() -> { step.run(); return null; }));
     for (var each : running) each.get();
@@ -225,6 +226,78 @@ public final class Contracts {
       next.unlock();
       equal(isFree(lock.writeLock()), true);
     }
+  }
+
+  /** One thread of a cycle fails, and keeps its other lock. */
+  private static void deadlock() throws Exception {
+    for (boolean isTimed : List.of(false, true)) {
+      var both = new CountDownLatch(2);
+      var threads = new ArrayList<Other<Boolean>>();
+      for (var keys : List.of(List.of("left", "right"), List.of("right", "left"))) {
+        var first = locks.reentrantLock(keys.get(0));
+        var second = locks.reentrantLock(keys.get(1));
+        threads.add(start(() -> {
+          first.lock();
+          try {
+            both.countDown();
+            both.await();
+            if (!isTimed) second.lock();
+            else if (!second.tryLock(10, MINUTES)) return false;
+            second.unlock();
+            return true;
+          } catch (Paxlock.DeadlockException error) {
+            equal(isTimed, false);
+            return false;
+          } finally {
+            first.unlock();
+          }
+        }));
+      }
+      equal(threads.get(0).get(), !threads.get(1).get());
+    }
+  }
+
+  /** A Lock ends with its thread, but a handle may have been passed on. */
+  private static void endedThread() throws Exception {
+    var handle = start(() -> locks.acquire("passed", Duration.ZERO)).get();
+    equal(start(() -> locks.reentrantLock("orphan").tryLock()).get(), true);
+    locks.acquire("orphan", Duration.ofSeconds(40)).close();
+    Thread.sleep(LEASE.toMillis());
+    handle.close();
+  }
+
+  /** A Lock outlasts the client's close, until its thread unlocks it. */
+  private static void closeInBlock() throws Exception {
+    var client = new Paxlock(LEASE, "redis://127.0.0.1:" + port);
+    var lock = client.reentrantLock("block");
+    lock.lock();
+    client.close();
+    fails(LockLostException.class, lock::check);
+    fails(Paxlock.ClosedException.class, client.reentrantLock("other")::lock);
+    Thread.sleep(LEASE.toMillis());
+    equal(call("LOCK.CHECK", "block", "" + lock.token()), 1L);
+    fails(LockLostException.class, lock::unlock);
+    equal(call("EXISTS", "block"), 0L);
+  }
+
+  /** Close releases only the handles of its own thread. */
+  private static void closeWithHandles() throws Exception {
+    var client = new Paxlock(Duration.ofMinutes(5), "redis://127.0.0.1:" + port);
+    var passed = start(() -> client.acquire("theirs", Duration.ZERO)).get();
+    var closer = start(() -> {
+      var own = client.acquire("own", Duration.ZERO);
+      client.close();
+      fails(LockLostException.class, own::close);
+      return null;
+    });
+    var lost = new CountDownLatch(1);
+    passed.onLost(lost::countDown);
+    lost.await();
+    locks.acquire("own", Duration.ofSeconds(40)).close();
+    equal(call("LOCK.CHECK", "theirs", "" + passed.token()), 1L);
+    fails(LockLostException.class, passed::close);
+    closer.get();
+    equal(call("EXISTS", "theirs"), 0L);
   }
 
   private static Object turn(Lock lock) {

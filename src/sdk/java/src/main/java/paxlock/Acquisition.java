@@ -1,230 +1,136 @@
 package paxlock;
 
-import static paxlock.Threads.THREADS;
-import static paxlock.Threads.isDoneWithin;
+import static paxlock.Replies.element;
+import static paxlock.Replies.text;
+import static paxlock.Threads.FOREVER;
 import static paxlock.Threads.now;
 
-import java.lang.System.Logger.Level;
-import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.List;
-import java.util.Map;
-import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.TimeUnit;
-import java.util.concurrent.atomic.AtomicBoolean;
-import java.util.function.Function;
-import paxlock.Paxlock.LockLostException;
+import paxlock.Paxlock.ClosedException;
+import paxlock.Paxlock.DeadlockException;
 import paxlock.Paxlock.NotAcquiredException;
-import paxlock.Paxlock.UnavailableException;
 import paxlock.Requester.Reply;
-import redis.clients.jedis.util.SafeEncoder;
 
-/** One acquisition, from its request to its release. See docs/writing-a-client.md for the rules. */
+/** Waits for one lock on the caller's thread. See docs/writing-a-client.md for the rules. */
 final class Acquisition {
-  private static final String RELEASED = "the lock was released";
-  private static final String GONE = "the lock was broken or has expired";
-  private static final long RELEASE_TIME = 5000;
   // After an error, a slower withdrawal continues in the background.
   private static final long WITHDRAW_TIME = 100;
 
-  volatile Map<String, Long> tokens = Map.of();
-  private final List<String> keys;
-  private final String name, owner;
-  private final long ttl;
-  private final Requester requester;
-  private final CompletableFuture<String> ended = new CompletableFuture<>(); // Holds the reason.
-  private final AtomicBoolean isLogged = new AtomicBoolean();
-  private volatile long deadline;
-  private boolean closed;
+  private final Paxlock client;
+  private final LockRequest.Terms terms;
+  private final Hold hold;
+  private final boolean isInterruptible;
+  private final long wait, end, limit;
+  private int refusals;
 
-  Acquisition(Paxlock client, List<String> keys, String ownerPrefix) {
-    String id = UUID.randomUUID().toString().replace("-", "");
-    this.keys = keys;
-    name = String.join(", ", keys);
-    owner = ownerPrefix + id;
-    ttl = client.ttl;
-    requester = new Requester(client, keys.get(0), owner, id);
-    ended.thenRun(() -> requester.isStopped = true);
+  Acquisition(Hold hold, LockRequest.Terms terms, long wait, boolean isInterruptible) {
+    client = hold.requester.client;
+    this.terms = terms;
+    this.hold = hold;
+    this.isInterruptible = isInterruptible;
+    this.wait = wait;
+    end = now() + Math.max(wait, 0);
+    limit = end + Requester.REQUEST_TIME;
   }
 
-  Acquisition acquire(List<Object> options, Duration wait) throws InterruptedException {
-    long end =
-        now() + Math.min(Math.max(TimeUnit.MILLISECONDS.convert(wait), 0), Requester.FOREVER);
+  Hold run() throws InterruptedException {
     try {
-      if (!acquire(options, end)) {
-        throw new NotAcquiredException(name + " was not free within " + wait);
+      if (!acquire()) {
+        throw new NotAcquiredException(hold.name + " was not free within " + wait + " ms");
       }
+      hold.keep();
+      return hold;
     } catch (InterruptedException | RuntimeException error) {
-      // Only a single attempt that was refused leaves no doubt.
-      boolean isRefused = error instanceof NotAcquiredException;
-      if (requester.number.get() > 1 || !isRefused) {
-        isDoneWithin(
-            THREADS.submit(() -> cleanUp(withdrawal())), isRefused ? RELEASE_TIME : WITHDRAW_TIME);
-      }
+      giveUp(error);
+      if (Failures.isDeadlock(error)) throw new DeadlockException(error.getMessage(), error);
       throw error;
     }
-    THREADS.execute(this::keepRenewing);
-    THREADS.submit(
-        () -> {
-          while (isHeld()) isDoneWithin(ended, deadline - now());
-          logLoss(ended.join());
-          return null;
-        });
-    return this;
   }
 
-  long token() {
-    return tokens.get(keys.get(0));
+  /** Withdraws the request, unless every attempt was refused. */
+  private void giveUp(Exception error) throws InterruptedException {
+    hold.end(error.toString());
+    if (hold.requester.number.get() == refusals) hold.finish(true);
+    else hold.withdraw();
+    // After a refusal, the process may exit next.
+    await(hold.finished, error instanceof NotAcquiredException ? FOREVER : now() + WITHDRAW_TIME);
   }
 
-  void onLost(Runnable action) {
-    ended.thenAccept(
-        reason -> {
-          if (!reason.equals(RELEASED)) THREADS.execute(action);
-        });
-  }
-
-  boolean isHeld() {
-    if (now() >= deadline) ended.complete("the lease could not be renewed in time");
-    return !ended.isDone();
-  }
-
-  void check() {
-    if (!isHeld()) throw new LockLostException(name + ": " + ended.join());
-  }
-
-  /**
-   * Changes an exclusive hold of one key to a shared one with the same token. A slow change
-   * continues in the background, and is safe because the hold is at least shared meanwhile.
-   */
-  void downgrade() {
-    List<Object> command =
-        List.of("LOCK.ACQUIRE", keys.get(0), owner, ttl, "SHARED", "TOKEN", token());
-    var done = new CompletableFuture<Void>();
-    THREADS.execute(
-        () -> {
-          try {
-            if (!accept(requester.send(Requester.FOREVER, List.of(command)))) ended.complete(GONE);
-          } catch (InterruptedException | RuntimeException error) {
-            if (isHeld()) Requester.log(Level.WARNING, name + " stays exclusive: " + error);
-          } finally {
-            done.complete(null);
-          }
-        });
-    done.completeOnTimeout(null, RELEASE_TIME, TimeUnit.MILLISECONDS).join();
-  }
-
-  synchronized void release() {
-    if (closed) return;
-    closed = true;
-    boolean wasHeld = isHeld() && ended.complete(RELEASED);
-    Reply reply = cleanUp(forEachKey("LOCK.RELEASE", key -> List.of("TOKEN", tokens.get(key))));
-    boolean isGone = reply != null && reply.values().contains(0L);
-    // A late attempt may have acquired the lock again, with another token.
-    if (isGone) cleanUp(withdrawal());
-    if (!wasHeld || isGone && !reply.retried()) {
-      String reason = wasHeld ? GONE : ended.join();
-      logLoss(reason);
-      throw new LockLostException(name + ": " + reason);
-    }
-  }
-
-  private void logLoss(String reason) {
-    if (!reason.equals(RELEASED) && !isLogged.getAndSet(true)) {
-      Requester.log(Level.WARNING, "lost the lock " + name + ": " + reason);
-    }
-  }
-
-  private boolean acquire(List<Object> options, long end) throws InterruptedException {
-    long limit = end + Requester.REQUEST_TIME;
+  private boolean acquire() throws InterruptedException {
     do {
-      if (!request(options, limit, end)) continue;
+      if (!queue()) continue;
       // The grant may have happened at any time during the wait.
-      if (deadline - now() > ttl * 2 / 3) return true;
-      while (renew(limit)) {
-        if (deadline > now()) return true; // A reply can outlast its lease.
+      if (now() < hold.renewalTime()) return true;
+      while (renew()) {
+        if (hold.deadline > now()) return true; // A reply can outlast its lease.
       }
       // Waiting with some of the keys could cause a deadlock.
-      if (keys.size() > 1) requester.send(limit, withdrawal());
+      if (hold.keys.size() > 1) await(hold.requester.send(limit, hold.withdrawal()));
     } while (now() < end);
     return false;
   }
 
-  private boolean request(List<Object> options, long limit, long end) throws InterruptedException {
+  /** Waits in the client until a connection is free, and then in the cluster. */
+  private boolean queue() throws InterruptedException {
+    if (now() >= end) return request(0);
+    // The cluster must see a nested request to find a deadlock.
+    String owner = hold.claim != null && hold.claim.isNested() ? terms.owner : "";
+    var waiter = client.lines.join(List.of(hold.keys, terms.priority, owner));
+    try {
+      while (now() < end) {
+        var turn = client.lines.turn(waiter);
+        if (client.isClosed()) throw new ClosedException();
+        if (turn.isAdmitted()) break;
+        if (turn.interval() < FOREVER && request(0)) return true;
+        await(turn.changed(), Math.min(now() + turn.interval(), end));
+      }
+      return request(end);
+    } finally {
+      client.lines.leave(waiter);
+    }
+  }
+
+  private boolean request(long waitUntil) throws InterruptedException {
+    var keys = hold.keys;
     boolean isSeveral = keys.size() > 1;
     var command = new ArrayList<Object>();
     command.addAll(isSeveral ? List.of("LOCK.ACQUIREALL", keys.size()) : List.of("LOCK.ACQUIRE"));
     command.addAll(keys);
-    command.addAll(List.of(owner, ttl));
-    command.addAll(options);
-    Reply reply = requester.send(limit, List.of(command), end, 0);
-    if (!accept(reply)) return false;
+    command.addAll(List.of(hold.requester.owner, terms.ttl));
+    command.addAll(terms.mode);
+    if (terms.priority != 0) command.addAll(List.of("PRIORITY", terms.priority));
+    if (!terms.data.isEmpty()) command.addAll(List.of("DATA", terms.data));
+    Reply reply = await(hold.requester.send(limit, List.of(command), waitUntil, 0));
+    if (!hold.accept(reply)) {
+      refusals++;
+      return false;
+    }
     Object granted = element(reply.values().get(0), 0);
     var found = new LinkedHashMap<String, Long>();
     for (String key : keys) {
       Object token = isSeveral ? element(element(granted, found.size()), 1) : granted;
-      found.put(key, Long.parseLong(SafeEncoder.encode((byte[]) token)));
+      found.put(key, Long.parseLong(text(token)));
     }
-    tokens = Collections.unmodifiableMap(found);
+    hold.tokens = Collections.unmodifiableMap(found);
     return true;
   }
 
-  private boolean renew(long limit) throws InterruptedException {
-    var commands = forEachKey("LOCK.RENEW", key -> List.of(ttl, "TOKEN", tokens.get(key)));
-    return accept(requester.send(limit, commands));
+  private boolean renew() throws InterruptedException {
+    var reply = hold.renew(limit);
+    client.failOnClose(reply);
+    return hold.accept(await(reply));
   }
 
-  private boolean accept(Reply reply) {
-    long shortest = Long.MAX_VALUE;
-    for (Object grant : reply.values()) {
-      if (grant == null) return false;
-      shortest = Math.min(shortest, (Long) element(grant, 1));
-    }
-    deadline = reply.sent() + shortest * 99 / 100 - 2; // Allows for drift and rounding.
-    return true;
+  private Reply await(CompletableFuture<Reply> reply) throws InterruptedException {
+    return isInterruptible ? Requester.await(reply) : Threads.join(reply);
   }
 
-  private void keepRenewing() {
-    try {
-      while (!isDoneWithin(ended, deadline - now() - ttl * 2 / 3) && isHeld()) {
-        if (!renew(deadline)) ended.complete(GONE);
-      }
-    } catch (InterruptedException | RuntimeException error) {
-      ended.complete("the renewal failed: " + error);
-    }
-  }
-
-  private List<List<Object>> withdrawal() {
-    return forEachKey("LOCK.RELEASE", key -> List.of("WITHDRAW"));
-  }
-
-  private List<List<Object>> forEachKey(String command, Function<String, List<Object>> rest) {
-    var commands = new ArrayList<List<Object>>();
-    for (String key : keys) {
-      var words = new ArrayList<Object>(List.of(command, key, owner));
-      words.addAll(rest.apply(key));
-      commands.add(words);
-    }
-    return commands;
-  }
-
-  /** Works on an interrupted thread too. Returns null if no node replies; the lease then expires. */
-  private Reply cleanUp(List<List<Object>> commands) {
-    boolean interrupted = Thread.interrupted();
-    try {
-      return requester.send(now() + RELEASE_TIME, commands);
-    } catch (InterruptedException | UnavailableException error) {
-      interrupted |= error instanceof InterruptedException;
-      return null;
-    } finally {
-      if (interrupted) Thread.currentThread().interrupt();
-    }
-  }
-
-  private static Object element(Object list, int index) {
-    return ((List<?>) list).get(index);
+  private void await(CompletableFuture<?> future, long until) throws InterruptedException {
+    if (isInterruptible) Threads.await(future, until);
+    else Threads.awaitUninterruptibly(future, until);
   }
 }

@@ -1,7 +1,5 @@
 package paxlock;
 
-import static paxlock.Threads.uninterruptibly;
-
 import java.time.Duration;
 import java.time.temporal.ChronoUnit;
 import java.util.concurrent.TimeUnit;
@@ -18,11 +16,14 @@ import java.util.concurrent.locks.Lock;
  * Paxlock.LockLostException}. So does each {@link #unlock}, which still counts, so the thread can
  * lock again after the last one. {@code tryLock} never overtakes a waiter, and throws {@link
  * Paxlock.UnavailableException} if no node replies. Conditions are not supported.
+ *
+ * <p>If threads wait for each other, one {@code lock} throws {@link Paxlock.DeadlockException}, or
+ * one {@code tryLock} returns false early. The locks of a thread that ends are released.
  */
 public final class DistributedLock implements Lock {
   /** One thread's holds of one key. They share one hold at the server. */
   static final class Holds {
-    private Acquisition acquisition;
+    private Hold hold;
     private int reads, writes;
     private boolean isAbandoned; // The next lock replaces these holds.
   }
@@ -30,43 +31,46 @@ public final class DistributedLock implements Lock {
   private static final Duration FOREVER = ChronoUnit.FOREVER.getDuration();
   // Makes an unlock happen-before the next lock in this process, which the network does not.
   private static final AtomicLong HANDOVERS = new AtomicLong();
+  private static final AtomicLong THREAD_COUNT = new AtomicLong();
+  private static final ThreadLocal<String> OWNER =
+      ThreadLocal.withInitial(() -> "java-thread-" + THREAD_COUNT.incrementAndGet());
 
   private final Paxlock client;
   private final String key;
   private final boolean isShared;
   private final LockRequest request;
 
-  DistributedLock(Paxlock client, String key, boolean isShared) {
+  DistributedLock(Paxlock client, String key, LockRequest request, boolean isShared) {
     this.client = client;
     this.key = key;
     this.isShared = isShared;
-    request = isShared ? client.request(key).shared() : client.request(key);
+    this.request = isShared ? request.shared() : request;
   }
 
   @Override
   public void lock() {
     rejectUpgrade();
-    if (!reenter()) enter(uninterruptibly(() -> request.send("", FOREVER)));
+    if (!reenter()) enter(uninterruptibly(FOREVER));
   }
 
   @Override
   public void lockInterruptibly() throws InterruptedException {
     if (Thread.interrupted()) throw new InterruptedException();
     rejectUpgrade();
-    if (!reenter()) enter(request.send("", FOREVER));
+    if (!reenter()) enter(send(FOREVER, true));
   }
 
   @Override
   public boolean tryLock() {
     if (isUpgrade()) return false;
-    return reenter() || enter(uninterruptibly(() -> attempt(Duration.ZERO)));
+    return reenter() || enter(uninterruptibly(Duration.ZERO));
   }
 
   @Override
   public boolean tryLock(long time, TimeUnit unit) throws InterruptedException {
     if (Thread.interrupted()) throw new InterruptedException();
     if (isUpgrade()) return false;
-    return reenter() || enter(attempt(Duration.ofNanos(unit.toNanos(time))));
+    return reenter() || enter(attempt(Duration.ofNanos(unit.toNanos(time)), true));
   }
 
   @Override
@@ -75,17 +79,20 @@ public final class DistributedLock implements Lock {
     count(holds, -1);
     HANDOVERS.incrementAndGet();
     if (holds.reads == 0 && holds.writes == 0) {
-      client.holds.get().remove(key);
-      holds.acquisition.release();
+      client.threadHolds.get().remove(key);
+      holds.hold.close();
       return;
     }
     boolean isDowngrade = !isShared && holds.writes == 0;
-    if (isDowngrade) holds.acquisition.downgrade();
+    if (isDowngrade) holds.hold.downgrade();
     try {
-      holds.acquisition.check();
+      holds.hold.check();
     } catch (Paxlock.LockLostException error) {
       // In the usual idiom for a downgrade, this exception skips the unlock of the read lock.
-      if (isDowngrade) holds.isAbandoned = true;
+      if (isDowngrade) {
+        holds.isAbandoned = true;
+        holds.hold.end(Hold.GONE); // After the client's close, it would still be renewed.
+      }
       throw error;
     }
   }
@@ -112,7 +119,7 @@ public final class DistributedLock implements Lock {
    * @throws IllegalMonitorStateException if the thread has not locked this lock
    */
   public long token() {
-    return requireHolds().acquisition.token();
+    return requireHolds().hold.token();
   }
 
   /**
@@ -122,7 +129,7 @@ public final class DistributedLock implements Lock {
    * @throws IllegalMonitorStateException if the thread has not locked this lock
    */
   public void check() {
-    requireHolds().acquisition.check();
+    requireHolds().hold.check();
   }
 
   /**
@@ -133,11 +140,22 @@ public final class DistributedLock implements Lock {
    * @throws IllegalMonitorStateException if the thread has not locked this lock
    */
   public void onLost(Runnable action) {
-    requireHolds().acquisition.onLost(action);
+    requireHolds().hold.onLost(action);
+  }
+
+  /**
+   * Runs {@code action} on another thread if {@code LOCK.REVOKE} asks the current thread to release
+   * the lock. The lock stays held.
+   *
+   * @param action should make the work finish soon
+   * @throws IllegalMonitorStateException if the thread has not locked this lock
+   */
+  public void onRevoked(Runnable action) {
+    requireHolds().hold.onRevoked(action);
   }
 
   private Holds holds() {
-    return client.holds.get().get(key);
+    return client.threadHolds.get().get(key);
   }
 
   private Holds requireHolds() {
@@ -158,27 +176,39 @@ public final class DistributedLock implements Lock {
   private boolean reenter() {
     Holds holds = holds();
     if (holds == null || holds.isAbandoned) return false;
-    holds.acquisition.check();
+    holds.hold.check();
     count(holds, 1);
     return true;
   }
 
-  /** Returns null if the lock did not become free in time. */
-  private Acquisition attempt(Duration wait) throws InterruptedException {
+  private Hold send(Duration wait, boolean isInterruptible) throws InterruptedException {
+    return request.owner(OWNER.get()).send("", wait, true, isInterruptible);
+  }
+
+  /** Returns null if the lock did not become free in time, or never would. */
+  private Hold attempt(Duration wait, boolean isInterruptible) throws InterruptedException {
     try {
-      return request.send("", wait);
-    } catch (Paxlock.NotAcquiredException error) {
+      return send(wait, isInterruptible);
+    } catch (Paxlock.NotAcquiredException | Paxlock.DeadlockException error) {
       return null;
     }
   }
 
-  private boolean enter(Acquisition acquisition) {
-    if (acquisition == null) return false;
+  private Hold uninterruptibly(Duration wait) {
+    try {
+      return wait.isZero() ? attempt(wait, false) : send(wait, false);
+    } catch (InterruptedException impossible) {
+      throw new AssertionError(impossible);
+    }
+  }
+
+  private boolean enter(Hold hold) {
+    if (hold == null) return false;
     HANDOVERS.get();
     var holds = new Holds();
-    holds.acquisition = acquisition;
+    holds.hold = hold;
     count(holds, 1);
-    client.holds.get().put(key, holds);
+    client.threadHolds.get().put(key, holds);
     return true;
   }
 

@@ -16,9 +16,9 @@ import java.util.concurrent.locks.ReadWriteLock;
 public final class DistributedReadWriteLock implements ReadWriteLock {
   private final DistributedLock readLock, writeLock;
 
-  DistributedReadWriteLock(Paxlock client, String key) {
-    readLock = new DistributedLock(client, key, true);
-    writeLock = new DistributedLock(client, key, false);
+  DistributedReadWriteLock(Paxlock client, String key, LockRequest request) {
+    readLock = new DistributedLock(client, key, request, true);
+    writeLock = new DistributedLock(client, key, request, false);
   }
 
   @Override

@@ -1,11 +1,12 @@
 package paxlock;
 
+import static paxlock.Replies.field;
+import static paxlock.Replies.text;
 import static paxlock.Threads.now;
 
 import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
-import redis.clients.jedis.util.SafeEncoder;
 
 /** Follows the leader of an election, for one thread. Create it with {@link Paxlock#observe}. */
 public final class LeaderObserver {
@@ -29,14 +30,16 @@ public final class LeaderObserver {
    *
    * @return the leader, or nothing while there is none
    * @throws Paxlock.UnavailableException if no node could serve the first call
+   * @throws Paxlock.ClosedException if the client is closed
    * @throws InterruptedException if the thread is interrupted
    */
   public Optional<Leader> next() throws InterruptedException {
     while (true) {
-      long limit = isFirst ? now() + Requester.REQUEST_TIME : Requester.FOREVER;
+      long limit = isFirst ? now() + Requester.REQUEST_TIME : Threads.FOREVER;
       List<Object> command =
           List.of("LOCK.WATCH", key, Objects.requireNonNullElse(version, 0), "WAIT", ROUND);
-      var reply = requester.send(limit, List.of(command), 0, version == null ? 0 : ROUND);
+      long blocks = version == null ? 0 : ROUND;
+      var reply = Requester.await(requester.send(limit, List.of(command), 0, blocks));
       if (!(reply.values().get(0) instanceof List<?> state)) {
         version = null; // Read the state again, because a replaced cluster has lower versions.
         continue;
@@ -58,17 +61,5 @@ public final class LeaderObserver {
     String candidate = text(field(holder, "owner")).replaceFirst(":[0-9a-f]{32}\\z", "");
     long token = Long.parseLong(text(field(holder, "token")));
     return new Leader(candidate, token, text(field(holder, "data")));
-  }
-
-  private static Object field(Object map, String name) {
-    if (!(map instanceof List<?> pairs)) return null;
-    for (int index = 0; index < pairs.size(); index += 2) {
-      if (text(pairs.get(index)).equals(name)) return pairs.get(index + 1);
-    }
-    return null;
-  }
-
-  private static String text(Object value) {
-    return value instanceof byte[] bytes ? SafeEncoder.encode(bytes) : "";
   }
 }

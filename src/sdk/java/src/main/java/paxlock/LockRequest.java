@@ -2,27 +2,31 @@ package paxlock;
 
 import java.time.Duration;
 import java.time.temporal.ChronoUnit;
-import java.util.ArrayList;
 import java.util.List;
 import java.util.Objects;
+import java.util.concurrent.TimeUnit;
+import java.util.function.Consumer;
 
 /**
  * Describes the lock to acquire, which is exclusive by default. A request is immutable, so threads
  * can share and reuse it. Create it with {@link Paxlock#request}.
  */
 public final class LockRequest {
-  private final Paxlock client;
-  private final List<String> keys;
-  private final List<Object> mode;
-  private final int priority;
-  private final String data;
+  /** Never changes once a request has it. Times are in milliseconds. */
+  static final class Terms {
+    List<String> keys;
+    List<Object> mode = List.of();
+    int priority;
+    String data = "", owner;
+    long ttl, maxHold = Threads.FOREVER;
+  }
 
-  LockRequest(Paxlock client, List<String> keys, List<Object> mode, int priority, String data) {
+  private final Paxlock client;
+  private final Terms terms = new Terms();
+
+  LockRequest(Paxlock client, Consumer<Terms> fill) {
     this.client = client;
-    this.keys = keys;
-    this.mode = mode;
-    this.priority = priority;
-    this.data = data;
+    fill.accept(terms);
   }
 
   /**
@@ -38,7 +42,7 @@ public final class LockRequest {
    * Makes the lock a semaphore.
    *
    * @param permits how many permits to take
-   * @param limit the total number of permits, which all clients must agree on
+   * @param limit the total number of permits; see also {@link Paxlock#setLimit}
    * @return a new request
    */
   public LockRequest permits(int permits, int limit) {
@@ -52,7 +56,7 @@ public final class LockRequest {
    * @return a new request
    */
   public LockRequest priority(int priority) {
-    return new LockRequest(client, keys, mode, priority, data);
+    return with(copy -> copy.priority = priority);
   }
 
   /**
@@ -62,7 +66,41 @@ public final class LockRequest {
    * @return a new request
    */
   public LockRequest data(String data) {
-    return new LockRequest(client, keys, mode, priority, Objects.requireNonNull(data, "data"));
+    return with(copy -> copy.data = Objects.requireNonNull(data, "data"));
+  }
+
+  /**
+   * Replaces the client's lease.
+   *
+   * @param ttl at least one second
+   * @return a new request
+   */
+  public LockRequest ttl(Duration ttl) {
+    if (millis(ttl) < 1000) throw new IllegalArgumentException("pass a ttl of at least 1 second");
+    return with(copy -> copy.ttl = millis(ttl));
+  }
+
+  /**
+   * Stops the renewal after {@code time}. The lock then counts as lost, and stays taken until it is
+   * closed or expires.
+   *
+   * @param time counted from the grant
+   * @return a new request
+   */
+  public LockRequest maxHold(Duration time) {
+    if (millis(time) <= 0) throw new IllegalArgumentException("pass a maxHold of at least 1 ms");
+    return with(copy -> copy.maxHold = millis(time));
+  }
+
+  /**
+   * Names the task that takes several locks, so that a deadlock throws {@link
+   * Paxlock.DeadlockException}.
+   *
+   * @param name a name that no concurrent task of this client uses
+   * @return a new request
+   */
+  public LockRequest owner(String name) {
+    return with(copy -> copy.owner = Objects.requireNonNull(name, "name"));
   }
 
   /**
@@ -73,7 +111,7 @@ public final class LockRequest {
    * @throws InterruptedException if the thread is interrupted, which withdraws the request
    */
   public Paxlock.Lock acquire(Duration wait) throws InterruptedException {
-    return client.new Lock(send("", wait));
+    return client.new Lock(send("", wait, false, true));
   }
 
   /**
@@ -96,21 +134,65 @@ public final class LockRequest {
    * @throws InterruptedException if the thread is interrupted, which ends the campaign
    */
   public Paxlock.Lock campaign(String candidate, Duration wait) throws InterruptedException {
-    if (keys.size() > 1 || !mode.isEmpty()) {
-      throw new IllegalStateException("an election needs one key, and an exclusive lock");
-    }
-    return client.new Lock(send(Objects.requireNonNull(candidate, "candidate") + ":", wait));
+    requirePlain("an election");
+    String prefix = Objects.requireNonNull(candidate, "candidate") + ":";
+    return client.new Lock(send(prefix, wait, false, true));
   }
 
-  Acquisition send(String ownerPrefix, Duration wait) throws InterruptedException {
-    var options = new ArrayList<>(mode);
-    if (priority != 0) options.addAll(List.of("PRIORITY", priority));
-    if (!data.isEmpty()) options.addAll(List.of("DATA", data));
-    return new Acquisition(client, keys, ownerPrefix).acquire(options, wait);
+  /**
+   * Like {@link Paxlock#reentrantLock}, with this request's lease, maximum hold, priority and data.
+   *
+   * @return the same lock as {@code readWriteLock().writeLock()}
+   */
+  public DistributedLock reentrantLock() {
+    return readWriteLock().writeLock();
+  }
+
+  /**
+   * Like {@link Paxlock#readWriteLock}, with this request's lease, maximum hold, priority and data.
+   *
+   * @return the shared and the exclusive mode of the lock
+   */
+  public DistributedReadWriteLock readWriteLock() {
+    requirePlain("a reentrant lock");
+    return new DistributedReadWriteLock(client, terms.keys.get(0), this);
+  }
+
+  Hold send(String ownerPrefix, Duration wait, boolean isBlock, boolean isInterruptible)
+      throws InterruptedException {
+    long waitTime = millis(wait);
+    if (client.isClosed()) throw new Paxlock.ClosedException();
+    var hold = new Hold(client, terms, ownerPrefix, isBlock);
+    return new Acquisition(hold, terms, waitTime, isInterruptible).run();
+  }
+
+  private static long millis(Duration time) {
+    return Math.min(TimeUnit.MILLISECONDS.convert(time), Threads.FOREVER);
+  }
+
+  private void requirePlain(String use) {
+    if (terms.keys.size() > 1 || !terms.mode.isEmpty() || terms.owner != null) {
+      throw new IllegalStateException(use + " needs one key, and no owner, permits or shared()");
+    }
   }
 
   private LockRequest withMode(Object... words) {
-    if (!mode.isEmpty()) throw new IllegalStateException("call shared or permits only once");
-    return new LockRequest(client, keys, List.of(words), priority, data);
+    if (!terms.mode.isEmpty()) throw new IllegalStateException("call shared or permits only once");
+    return with(copy -> copy.mode = List.of(words));
+  }
+
+  private LockRequest with(Consumer<Terms> change) {
+    return new LockRequest(
+        client,
+        copy -> {
+          copy.keys = terms.keys;
+          copy.mode = terms.mode;
+          copy.priority = terms.priority;
+          copy.data = terms.data;
+          copy.owner = terms.owner;
+          copy.ttl = terms.ttl;
+          copy.maxHold = terms.maxHold;
+          change.accept(copy);
+        });
   }
 }

@@ -1,5 +1,6 @@
 package paxlock;
 
+import static paxlock.Slots.BUDGET;
 import static paxlock.Threads.now;
 
 import java.net.URI;
@@ -10,10 +11,15 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Consumer;
 import javax.net.ssl.SSLParameters;
 import redis.clients.jedis.DefaultJedisClientConfig;
 import redis.clients.jedis.RedisProtocol;
+import redis.clients.jedis.exceptions.JedisException;
 import redis.clients.jedis.util.JedisURIHelper;
 
 /**
@@ -46,12 +52,38 @@ public final class Paxlock implements AutoCloseable {
     }
   }
 
+  /** The request would wait for its own owner or thread. Release its other locks, and retry. */
+  public static final class DeadlockException extends RuntimeException {
+    DeadlockException(String message, Throwable cause) {
+      super(message, cause);
+    }
+  }
+
+  /** {@link Paxlock#close} was called. */
+  public static final class ClosedException extends JedisException {
+    ClosedException() {
+      super("the client is closed");
+    }
+  }
+
+  private static final long CLOSE_TIME = 10_000;
+
   final List<Pool> pools = new ArrayList<>();
   final long ttl; // All times are in milliseconds.
-  final long patience;
   volatile int current;
-  final ThreadLocal<Map<String, DistributedLock.Holds>> holds =
+  // Each use of a connection has its own slots, so that no use can delay another.
+  final Slots renewals = new Slots(BUDGET / 2), releases = new Slots(BUDGET / 2);
+  final Slots others = new Slots(BUDGET / 2), probes = new Slots(BUDGET / 8);
+  final Slots blocking = new Slots(Integer.MAX_VALUE); // The lines limit the waiters.
+  final Lines lines = new Lines();
+  final Owners owners = new Owners();
+  final Listener listener = new Listener(this);
+  // From the request until the cluster no longer has the lock.
+  final Set<Hold> holds = ConcurrentHashMap.newKeySet();
+  final ThreadLocal<Map<String, DistributedLock.Holds>> threadHolds =
       ThreadLocal.withInitial(HashMap::new);
+  private final Set<CompletableFuture<?>> requests = ConcurrentHashMap.newKeySet();
+  private final AtomicLong closeLimit = new AtomicLong(); // 0 while the client is open.
 
   /**
    * Creates a client whose locks have a lease of {@code ttl}. It connects on the first request.
@@ -81,7 +113,6 @@ public final class Paxlock implements AutoCloseable {
     if (uris.stream().anyMatch(uri -> ("&" + uri.getQuery()).contains("&db="))) {
       throw new IllegalArgumentException("Jedis ignores ?db= in a URL; write redis://host:port/db");
     }
-    patience = Math.min(2000, this.ttl / 5); // Leaves a renewal time to try three nodes.
     for (URI uri : uris) {
       boolean isTls = JedisURIHelper.isRedisSSLScheme(uri);
       if (!JedisURIHelper.isValid(uri) || !(isTls || JedisURIHelper.isRedisScheme(uri))) {
@@ -119,6 +150,7 @@ public final class Paxlock implements AutoCloseable {
    * @return the held lock, which is exclusive and not reentrant
    * @throws NotAcquiredException if the lock did not become free in time
    * @throws UnavailableException if no node could serve the request
+   * @throws ClosedException if the client is closed
    * @throws InterruptedException if the thread is interrupted, which withdraws the request
    */
   public Lock acquire(String key, Duration wait) throws InterruptedException {
@@ -133,7 +165,12 @@ public final class Paxlock implements AutoCloseable {
    */
   public LockRequest request(String... keys) {
     if (keys.length == 0) throw new IllegalArgumentException("pass at least one key");
-    return new LockRequest(this, List.of(keys).stream().distinct().toList(), List.of(), 0, "");
+    return new LockRequest(
+        this,
+        terms -> {
+          terms.keys = List.of(keys).stream().distinct().toList();
+          terms.ttl = ttl;
+        });
   }
 
   /**
@@ -153,7 +190,7 @@ public final class Paxlock implements AutoCloseable {
    * @return the shared and the exclusive mode of the lock
    */
   public DistributedReadWriteLock readWriteLock(String key) {
-    return new DistributedReadWriteLock(this, Objects.requireNonNull(key, "key"));
+    return request(Objects.requireNonNull(key, "key")).readWriteLock();
   }
 
   /**
@@ -174,24 +211,66 @@ public final class Paxlock implements AutoCloseable {
    * @throws InterruptedException if the thread is interrupted
    */
   public void enablePriorities(String key) throws InterruptedException {
-    new Requester(this, key)
-        .send(
-            now() + Requester.REQUEST_TIME,
-            List.of(List.of("LOCK.SETOPTIONS", key, "POLICY", "PRIORITY")));
+    setOption(key, "POLICY", "PRIORITY");
   }
 
-  /** Closes the connections, and makes observers throw. Release all locks first. */
+  /**
+   * Gives a semaphore a limit that overrides those of all clients.
+   *
+   * @param key the semaphore's name
+   * @param limit the total number of permits, or 0 to remove the override
+   * @throws UnavailableException if no node could serve the request
+   * @throws InterruptedException if the thread is interrupted
+   */
+  public void setLimit(String key, int limit) throws InterruptedException {
+    setOption(key, "LIMIT", limit);
+  }
+
+  /**
+   * Ends all waits and observers with {@link ClosedException}, and reports every held lock as lost.
+   * Then waits for up to 10 seconds until the locks are released.
+   *
+   * <p>A {@link DistributedLock} is renewed until its thread unlocks it, even after this method has
+   * returned. Those of the calling thread are not waited for. A {@link Lock} that the calling thread
+   * acquired is released at once. Any other is no longer renewed, and ends when it is closed or
+   * expires.
+   */
   @Override
   public void close() {
+    closeLimit.compareAndSet(0, now() + CLOSE_TIME);
+    for (var request : requests) request.completeExceptionally(new ClosedException());
+    lines.wakeAll();
+    listener.wake();
+    var awaited = new ArrayList<Hold>();
+    for (Hold hold : holds) if (hold.onClientClosed()) awaited.add(hold);
+    for (Hold hold : awaited) Threads.awaitUninterruptibly(hold.finished, closeLimit.get());
     pools.forEach(Pool::close);
+  }
+
+  boolean isClosed() {
+    return closeLimit.get() != 0;
+  }
+
+  /** Makes {@link #close} end a request. Returns false if it has ended. */
+  boolean failOnClose(CompletableFuture<?> request) {
+    requests.add(request);
+    request.whenComplete((reply, error) -> requests.remove(request));
+    if (isClosed()) request.completeExceptionally(new ClosedException());
+    return !request.isDone();
+  }
+
+  private void setOption(String key, String name, Object value) throws InterruptedException {
+    List<Object> command = List.of("LOCK.SETOPTIONS", key, name, value);
+    Requester.await(
+        new Requester(this, key).send(now() + Requester.REQUEST_TIME, List.of(command)));
   }
 
   /** A lock, permit or leadership that is renewed until it is closed or lost. */
   public final class Lock implements AutoCloseable {
-    private final Acquisition acquisition;
+    private final Hold hold;
 
-    Lock(Acquisition acquisition) {
-      this.acquisition = acquisition;
+    Lock(Hold hold) {
+      this.hold = hold;
     }
 
     /**
@@ -200,7 +279,7 @@ public final class Paxlock implements AutoCloseable {
      * @return a number that is higher than the tokens of all earlier holders
      */
     public long token() {
-      return acquisition.token();
+      return hold.token();
     }
 
     /**
@@ -209,7 +288,7 @@ public final class Paxlock implements AutoCloseable {
      * @return an unmodifiable map, in the order of the request
      */
     public Map<String, Long> tokens() {
-      return acquisition.tokens;
+      return hold.tokens;
     }
 
     /**
@@ -218,7 +297,28 @@ public final class Paxlock implements AutoCloseable {
      * @param action should stop the work that needs the lock
      */
     public void onLost(Runnable action) {
-      acquisition.onLost(action);
+      hold.onLost(action);
+    }
+
+    /**
+     * Runs {@code action} on another thread if {@code LOCK.REVOKE} asks the holder to release the
+     * lock. The lock stays held.
+     *
+     * @param action should make the work finish soon
+     */
+    public void onRevoked(Runnable action) {
+      hold.onRevoked(action);
+    }
+
+    /**
+     * Replaces the data that observers see, and keeps the token.
+     *
+     * @param data the new text, which may be empty
+     * @throws LockLostException if the lock was lost; after other exceptions it is still held
+     * @throws InterruptedException if the thread is interrupted
+     */
+    public void proclaim(String data) throws InterruptedException {
+      hold.proclaim(Objects.requireNonNull(data, "data"));
     }
 
     /**
@@ -227,13 +327,13 @@ public final class Paxlock implements AutoCloseable {
      * @throws LockLostException if the lock was lost or released
      */
     public void check() {
-      acquisition.check();
+      hold.check();
     }
 
     /** Releases the lock. Throws {@link LockLostException} if it was lost earlier. */
     @Override
     public void close() {
-      acquisition.release();
+      hold.close();
     }
   }
 }

@@ -1,6 +1,7 @@
 package paxlock;
 
-import static paxlock.Failures.isRepeatable;
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+import static paxlock.Failures.isNodeFailure;
 import static paxlock.Threads.THREADS;
 
 import java.io.IOException;
@@ -8,41 +9,65 @@ import java.net.InetAddress;
 import java.net.Socket;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.ArrayDeque;
+import java.util.Deque;
 import java.util.List;
-import java.util.Objects;
-import java.util.concurrent.BlockingDeque;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.LinkedBlockingDeque;
-import java.util.concurrent.TimeUnit;
+import java.util.concurrent.Semaphore;
 import redis.clients.jedis.CommandArguments;
 import redis.clients.jedis.Connection;
 import redis.clients.jedis.DefaultJedisSocketFactory;
 import redis.clients.jedis.HostAndPort;
 import redis.clients.jedis.JedisClientConfig;
 import redis.clients.jedis.exceptions.JedisDataException;
-import redis.clients.jedis.exceptions.JedisException;
 import redis.clients.jedis.util.IOUtils;
 import redis.clients.jedis.util.SafeEncoder;
 
-/**
- * The connections to one node. Their number is unlimited, so that waiters cannot block renewals.
- */
+/** The connections to one node. */
 @SuppressWarnings("deprecation") // Jedis 6 lacks the replacements.
 final class Pool {
   // A connection that is silent for this long is closed.
   static final int STEP_TIME = 20_000;
   private static final String NAME = defaultName();
 
-  private record Link(Socket socket, Connection connection) {
+  final class Link implements AutoCloseable {
+    private final Socket socket = new DefaultJedisSocketFactory(address, config).createSocket();
+    Connection connection;
+    private boolean hasSession;
+
+    private void logIn() {
+      // With a fixed socket, Jedis cannot reconnect without selecting the user and the database.
+      connection = new Connection(() -> socket, config);
+      try {
+        if (config.getClientName() == null)
+          connection.executeCommand(arguments(List.of("CLIENT", "SETNAME", NAME)));
+      } catch (JedisDataException ignored) { // The user may lack the permission.
+      }
+    }
+
+    private List<Object> exchange(List<List<Object>> commands, boolean waits) {
+      if (connection == null) logIn();
+      // A session keeps the queue position if this connection closes.
+      if (waits && !hasSession) connection.executeCommand(arguments(List.of("LOCK.SESSION")));
+      hasSession |= waits;
+      connection.setSoTimeout(waits ? 0 : STEP_TIME);
+      for (var command : commands) connection.sendCommand(arguments(command));
+      List<Object> replies = connection.getMany(commands.size());
+      for (Object reply : replies) if (reply instanceof JedisDataException error) throw error;
+      return replies;
+    }
+
     /** Uses another thread, because closing a TLS socket can wait for a silent peer. */
-    void close() {
+    @Override
+    public void close() {
       THREADS.execute(() -> IOUtils.closeQuietly(socket));
     }
   }
 
   final HostAndPort address;
   final JedisClientConfig config;
-  private final BlockingDeque<Link> idle = new LinkedBlockingDeque<>(16);
+  private final Deque<Link> idle = new ArrayDeque<>();
+  private final Semaphore lingering = new Semaphore(Slots.BUDGET / 2);
   private volatile boolean closed;
 
   Pool(HostAndPort address, JedisClientConfig config) {
@@ -51,66 +76,80 @@ final class Pool {
   }
 
   /**
-   * Sends the commands as one pipeline, and returns their replies or throws the first error. {@code
-   * waiting} is null unless a single command waits in the queue.
+   * Sends the commands as one pipeline, and returns their replies or throws the first error. Leaves
+   * {@code reserve} idle connections for renewals and releases. Gives up at most {@link #STEP_TIME}
+   * after {@code replaced} completes.
    */
-  List<Object> call(List<CommandArguments> commands, Attempt waiting) {
-    if (closed) throw new JedisException("the client is closed");
-    Link link = Objects.requireNonNullElseGet(idle.pollFirst(), this::connect);
+  List<Object> call(
+      List<List<Object>> commands, int reserve, boolean waits, CompletableFuture<?> replaced) {
+    // Open the reserve first, because there may be room for only one more connection.
+    if (idleCount() < reserve) call(List.of(), 0, false, replaced);
+    Link reused = take(reserve), link = reused == null ? new Link() : reused;
     var keepOpen = new CompletableFuture<Boolean>();
     keepOpen.thenAccept(
         keep -> {
-          if (!keep || !idle.offerFirst(link)) link.close();
+          if (!keep || !put(link)) link.close();
         });
+    replaced.thenRun(() -> linger(keepOpen));
     try {
-      link.connection.setSoTimeout(waiting == null ? STEP_TIME : 0);
-      if (waiting != null) {
-        waiting
-            .replaced()
-            .thenRun(() -> keepOpen.completeOnTimeout(false, STEP_TIME, TimeUnit.MILLISECONDS));
-        // A session keeps the queue position if this connection closes.
-        link.connection.executeCommand(arguments("LOCK.SESSION"));
-        commands.get(0).add("WAIT").add(waiting.waitTime());
-      }
-      for (var command : commands) link.connection.sendCommand(command);
-      List<Object> replies = link.connection.getMany(commands.size());
-      for (Object reply : replies) if (reply instanceof JedisDataException error) throw error;
+      List<Object> replies = link.exchange(commands, waits);
       keepOpen.complete(true);
       return replies;
     } catch (RuntimeException error) {
-      keepOpen.complete(isRepeatable(error));
+      boolean isUsable = error instanceof JedisDataException && !isNodeFailure(error);
+      keepOpen.complete(reused != null && isUsable);
+      // The idle connections are probably broken too. A new one also fails if there are too many.
+      if (reused != null && isNodeFailure(error) && !replaced.isDone()) clear();
       throw error;
-    } finally {
-      if (closed) clear();
     }
   }
 
-  private Link connect() {
-    // With a fixed socket, Jedis cannot reconnect without selecting the user and the database.
-    Socket socket = new DefaultJedisSocketFactory(address, config).createSocket();
-    var link = new Link(socket, new Connection(() -> socket, config));
+  /** Returns a connection that is not pooled, and whose login takes at most {@code timeout}. */
+  Link open(long timeout) {
+    var link = new Link();
+    var timer = Threads.at(Threads.now() + timeout, link::close);
     try {
-      if (config.getClientName() == null)
-        link.connection.executeCommand(arguments("CLIENT", "SETNAME", NAME));
-    } catch (JedisDataException ignored) { // The user may lack the permission.
+      link.logIn();
+      return link;
     } catch (RuntimeException error) {
       link.close();
       throw error;
+    } finally {
+      timer.cancel(false);
     }
-    return link;
   }
 
-  void clear() {
-    for (Link link; (link = idle.pollFirst()) != null; ) link.close();
+  synchronized void clear() {
+    while (!idle.isEmpty()) idle.pop().close();
   }
 
+  /** Later calls still work, so that a running block can keep and release its lock. */
   void close() {
     closed = true;
     clear();
   }
 
-  static CommandArguments arguments(String command, Object... rest) {
-    return new CommandArguments(() -> SafeEncoder.encode(command)).addObjects(rest);
+  static CommandArguments arguments(List<?> words) {
+    return new CommandArguments(() -> SafeEncoder.encode((String) words.get(0)))
+        .addObjects(words.subList(1, words.size()));
+  }
+
+  /** Gives a replaced attempt time to finish, unless too many are open. */
+  private void linger(CompletableFuture<Boolean> keepOpen) {
+    if (keepOpen.isDone() || !lingering.tryAcquire()) keepOpen.complete(false);
+    else keepOpen.completeOnTimeout(false, STEP_TIME, MILLISECONDS).thenRun(lingering::release);
+  }
+
+  private synchronized int idleCount() {
+    return idle.size();
+  }
+
+  private synchronized Link take(int reserve) {
+    return idle.size() > reserve ? idle.pop() : null;
+  }
+
+  private synchronized boolean put(Link link) {
+    return !closed && idle.size() < Slots.BUDGET / 2 && idle.offerFirst(link);
   }
 
   private static String defaultName() {
