@@ -291,7 +291,8 @@ export class HttpServer {
     this.#connections.used(request.socket, user.tenant?.name ?? null);
     if (user.tenant !== null && !FOR_TENANTS.test(url)) return OF_TENANT;
     if (!user.needsPassword(directory)) {
-      const { protectedMode } = this.#settings.values;
+      const { values } = this.#settings;
+      const protectedMode = values.protectedMode || values.rescueDefaultUser;
       if (protectedMode && !isLoopback(request.ip)) return PROTECTED_MODE;
       const problem = hostProblem(request, this.#allowedHosts, protectedMode);
       if (problem !== null) return problem;

@@ -584,7 +584,9 @@ export class Server {
       refuse(socket, errors.NO_PASSWORD);
       return true;
     }
-    if (!this.#settings.values.protectedMode || isLoopback(socket.remoteAddress ?? ""))
+    // A rescue ignores the password that the cluster has stored, which may be its only protection.
+    const { protectedMode, rescueDefaultUser } = this.#settings.values;
+    if (!(protectedMode || rescueDefaultUser) || isLoopback(socket.remoteAddress ?? ""))
       return false;
     if (defaultUser(this.#directory).needsPassword(this.#directory)) return false;
     this.counters.connectionsRejected += 1;

@@ -9,6 +9,7 @@ import * as assert from "uvu/assert";
 import { withPaxlock } from "../support/paxlock-process.ts";
 import { encodeCommand, RespClient } from "../support/resp-client.ts";
 import { RespError } from "../support/resp3-reader.ts";
+import { freePort } from "../support/ports.ts";
 import { suite } from "../support/suite.ts";
 import { until } from "../support/until.ts";
 
@@ -335,6 +336,22 @@ suite(
         const known = await RespClient.connect({ port: paxlock.port, host });
         assert.is(await known.call("AUTH", "secret"), "OK");
         known.close();
+      });
+    });
+
+    test("a rescue without a password admits only local clients, even without protected mode", async () => {
+      const httpPort = await freePort();
+      const rescue = ["--rescue-default-user", "yes", "--protected-mode", "no"];
+      const args = ["--bind", "*", "--http-port", String(httpPort), ...rescue];
+      await withPaxlock({ args }, async (paxlock) => {
+        const inside = await paxlock.client();
+        assert.is(await inside.call("ACL", "SETUSER", "default", ">lost"), "OK");
+        const host = outsideAddress();
+        if (host === null) return;
+        const outside = await RespClient.connect({ port: paxlock.port, host });
+        await outside.untilClosed();
+        assert.match(outside.takeRaw(), /^-DENIED /);
+        assert.is((await fetch(`http://${host}:${httpPort}/metrics`)).status, 403);
       });
     });
 

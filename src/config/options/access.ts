@@ -30,7 +30,7 @@ export const ACCESS_OPTIONS = [
     ...YES_OR_NO,
     default: false,
     meaning:
-      "On this node only, grants the default user all permissions and resets its password to requirepass.",
+      "On this node only, grants the default user all permissions and resets its password to requirepass. Without a password, the node accepts only local clients.",
     danger: "Remove the option after repairing the ACL users.",
   },
   {
