@@ -48,6 +48,7 @@ export const AGENT_SUMMARY = record({
   failedLogin: optional(FINDING),
   oneNode: optional(FINDING),
   otherCluster: optional(FINDING),
+  untrusted: optional(FINDING),
   /** The agents that this node lists as vanished. Another node may know that they still run. */
   vanished: optional(integer),
 });

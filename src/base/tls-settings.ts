@@ -31,6 +31,9 @@ export const CERTIFICATE_OPTIONS = {
   "peer-ca": "peer-tls-ca",
 } as const;
 
+/** The start of the problem that an agent reports if its next connection to a node would fail. */
+export const UNTRUSTED_NODE = "does not trust the current certificate of";
+
 export const CERTIFICATE_STATES = ["valid", "expiring", "expired"] as const;
 
 /** The certificate that expires first among those that a node has loaded from one file. */

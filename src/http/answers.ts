@@ -338,7 +338,12 @@ export const cluster = ofCommand({
               agents: object(
                 "AgentSummary",
                 { agents: number, streams: number, resumed: number },
-                { failedLogin: agentFinding, oneNode: agentFinding, otherCluster: agentFinding },
+                {
+                  failedLogin: agentFinding,
+                  oneNode: agentFinding,
+                  otherCluster: agentFinding,
+                  untrusted: agentFinding,
+                },
               ),
               sinkErrors: list(object("SinkError", { sink: text, error: text })),
               recovery: object("Recovery", {

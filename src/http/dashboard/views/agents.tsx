@@ -19,6 +19,7 @@ const TONES = {
   failedLogin: "critical",
   oneNode: "warning",
   otherCluster: "critical",
+  untrusted: "critical",
   vanished: "warning",
 } as const;
 
