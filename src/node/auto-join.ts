@@ -67,9 +67,11 @@ export class AutoJoin {
     const listed = peers.find(({ address }) => address === peerAddress);
     if (bootstrap && listed !== undefined) return { ...configuration, nodeId: listed.id };
     const request = requestId(configuration);
-    this.#log.info(
-      "the data directory is empty: asking the running cluster for a node ID (for the first start of a new cluster, use --bootstrap yes)",
-    );
+    // Whoever has set the option, such as the Helm chart, has already decided whether this node may bootstrap.
+    const hint = configuration.given.has("bootstrap")
+      ? ""
+      : " (for the first start of a new cluster, use --bootstrap yes)";
+    this.#log.info(`the data directory is empty: asking the running cluster for a node ID${hint}`);
     for (;;) {
       const nodeId = await this.#attempt("waiting for a node ID", async (cluster) => {
         await this.#status(cluster);
