@@ -2,7 +2,7 @@
 
 image:
   repository: paxlock
-  # Empty: the chart's appVersion. The chart needs 0.14.0 or later.
+  # Empty: the chart's appVersion. The chart needs 0.15.0 or later.
   tag: ""
   pullPolicy: IfNotPresent
   # The names of Secrets.
@@ -55,7 +55,7 @@ networkPolicy:
 tls:
   # The names of the trusted CAs that the chart creates. The first one signs.
   authorities: [first]
-  # Change it to issue a new certificate, or to give the applications a changed ca.crt of your own.
+  # Change it to issue a new certificate.
   revision: 1
   # More DNS names for the certificate, such as that of a load balancer.
   extraHosts: []
@@ -63,7 +63,7 @@ tls:
   issuerRef: {}
   # Or name your own Secret with tls.crt, tls.key and ca.crt.
   secret: ""
-  # With issuerRef or secret: another Secret with ca.crt, such as a bundle of the old and the new CA.
+  # With issuerRef or secret: another Secret with ca.crt, if the certificate's Secret lacks a CA.
   caSecret: ""
 
 # The default user. Its password is in the Secret that has the StatefulSet's name; do not edit that Secret.
@@ -76,19 +76,19 @@ admin:
   keepOldPasswords: false
 
 # Each application gets a tenant, a user, and the Secret APP-NAME for its sidecar, such as billing-paxlock.
-# Removing an application deletes its user, but not its keys.
+# Removing an application, or setting it to null, deletes its user, but not its keys.
 apps: {}
 #  billing:
 #    # Where the application runs. The namespace must exist.
 #    namespace: shop
 #    # The defaults. 0 means no limit, and lease is in milliseconds.
-#    limits: { locks: 100000, waiters: 10000, bytes: 67108864, rate: 0, lease: 0 }
+#    limits: { locks: 100000, waiters: 10000, bytes: 64Mi, rate: 0, lease: 0 }
 #    # As for admin. The passwordSecret is in the namespace of Paxlock.
 #    passwordSecret: ""
 #    revision: 1
 #    keepOldPasswords: false
 
-# The time in which a changed Secret reaches every pod. The Job waits this long before it removes an old password or CA.
+# The time in which a changed Secret reaches every pod. An old password or CA is kept, and a new CA's certificate withheld, this long.
 secretDelaySeconds: 120
 
 # The first two need the Prometheus operator.

@@ -50,15 +50,27 @@ export class Application {
     assert.equal(await this.sidecarRestarts(), [0, 0]);
   }
 
-  /** Waits until both pods count again after an outage, and checks that the counter has not started anew. */
-  async untilResumed(): Promise<void> {
+  /** Waits until both pods count again after an outage, and checks how often they have started the counter at 1. */
+  async untilResumed(starts: number): Promise<void> {
     const before = await this.#lines();
     await until("both pods count again", async () => {
       const added = (await this.#lines()).map((lines, at) => lines.slice(before[at]?.length));
       return added.every((lines) => /^\d+$/.test(lines.at(-1) ?? ""));
     });
     const all = (await this.#lines()).flat();
-    assert.is(all.filter((line) => line === "1").length, 1);
+    assert.is(all.filter((line) => line === "1").length, starts);
+  }
+
+  /** Starts another pod, which needs a working Secret before its application can start. */
+  async startAnotherPod(): Promise<void> {
+    const pod = {
+      spec: (await this.#namespace.pods("counter"))[0]?.spec,
+      ...{ apiVersion: "v1", kind: "Pod", metadata: { name: "another" } },
+    };
+    await this.#namespace
+      .sh(`kubectl create -f - <<'END'\n${JSON.stringify(pod).replace('"--eval"', '"--eval","setInterval(() => {}, 1e6)"')}\nEND
+      kubectl wait pod/another --for condition=Ready --timeout ${LIMIT}
+      kubectl delete pod another`);
   }
 
   async sidecarRestarts(): Promise<number[]> {

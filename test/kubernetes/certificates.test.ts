@@ -19,7 +19,7 @@ class Secrets extends FakeApi {
   }
 
   /** Returns the obstacle or the error. */
-  async sync(changes: Partial<CertificateSettings> | null = {}): Promise<string | null> {
+  async sync(changes: Partial<CertificateSettings> = {}): Promise<string | null> {
     const defaults = {
       store: { name: "ca" },
       authorities: ["a"],
@@ -29,7 +29,7 @@ class Secrets extends FakeApi {
     const settings = {
       ...{ name: "paxlock", trust: { name: "tls" }, secretDelayMs: DELAY_MS },
       users: [{ secret: { name: "app" } } as User],
-      certificates: changes && { ...defaults, ...changes },
+      certificates: { ...defaults, ...changes },
     };
     return syncCertificates(this.api, settings, this.nowMs).catch(String);
   }
@@ -110,9 +110,8 @@ suite("kubernetes/certificates", (test) => {
     const authority = await newAuthority();
     const { certificate } = await newNodeIdentity(authority, "own", ["paxlock"]);
     secrets.putSecret("tls", { "tls.crt": certificate, "ca.crt": authority.certificate });
-    assert.is(await secrets.sync(null), null);
     assert.match((await secrets.sync()) ?? "", "name that Secret in tls.secret");
-    assert.ok(secrets.certificate === certificate && secrets.trust(certificate));
+    assert.is(secrets.certificate, certificate);
   });
 
   test("a CA whose key is missing signs nothing, and can be replaced", async () => {

@@ -139,7 +139,7 @@ suite(
 
     test("every pod meets the restricted Pod Security Standard", () => {
       const pods = podsIn(render(EVERYTHING));
-      assert.is(pods.length, 6);
+      assert.is(pods.length, 7);
       for (const { name, securityContext: own } of pods.flatMap(({ containers }) => containers)) {
         assert.equal(
           [
@@ -221,14 +221,14 @@ suite(
     test("a certificate from cert-manager or a Secret replaces the chart's CA", () => {
       for (const tls of [{ issuerRef: { name: "ca" } }, { secret: "own" }]) {
         const resources = render({ tls });
-        const { certificates, trust } = settingsOf(resources);
+        const { certificates, ownCertificate, trust } = settingsOf(resources);
         const volumes = podsIn(find(resources, "StatefulSet"))[0]?.volumes;
         const name =
           tls.secret ??
           find<{ spec: { secretName: string } }>(resources, "Certificate").spec.secretName;
         assert.equal(
-          [certificates, trust.name, volumes?.[0]?.secret?.secretName],
-          [null, name, name],
+          [certificates, ownCertificate, volumes?.[0]?.secret?.secretName],
+          [null, { identity: { name }, authorities: { name } }, trust.name],
         );
         assert.is(resources.filter(({ kind }) => kind === "Secret").length, 1);
       }
@@ -259,10 +259,36 @@ suite(
       );
     });
 
+    test("a null removes an entry, and a limit in bytes may have a unit", () => {
+      const limits = { bytes: "64Mi", rate: null };
+      assert.equal(
+        render({
+          apps: { gone: null, billing: { limits, passwordSecret: null } },
+          options: { groups: null },
+          podLabels: { team: null },
+        }),
+        render({ apps: { billing: { limits: { bytes: "64Mi" } } } }),
+      );
+      const { users } = settingsOf(render({ enabled: true, apps: { billing: { limits } } }));
+      assert.equal(users[0]?.limits, { bytes: 67108864 });
+    });
+
+    test("every release name gives a valid name of a Service", () => {
+      const nameOf = (release: string): unknown =>
+        find<Service>(render({}, release), "Service").metadata?.name;
+      assert.equal(["my.team", "1team", "my-paxlock"].map(nameOf), [
+        "my-team-paxlock",
+        "paxlock-1team",
+        "my-paxlock",
+      ]);
+    });
+
     test("invalid values are rejected by name", () => {
       for (const [values, message] of [
         [{ replicas: 2 }, /replicas/],
         [{ replica: 3 }, /replica/],
+        [{ enabled: false }, /condition of a dependency/],
+        [{ apps: { a: { limits: { bytes: "64MB" } } } }, /bytes/],
         [{ options: { bootstrap: true } }, /options.bootstrap is reserved/],
         [{ apps: { default: {} } }, /default/],
         [{ apps: { a: { limits: { lock: 1 } } } }, /lock/],
@@ -279,7 +305,8 @@ suite(
 
     test("an application's chart gets a native sidecar with its probes, and no cluster", () =>
       withTemporaryDirectory((directory) => {
-        const resources = render({}, "shop", applicationChart(directory));
+        const chart = applicationChart(directory);
+        const resources = render({}, "shop", chart);
         assert.equal([resources.length, typeErrors(resources)], [1, []]);
         const sidecar = present(podsIn(resources)[0]?.initContainers?.[0], "there is a sidecar");
         const { own } = splitOptions(sidecar.args?.slice(1) ?? [], AGENT_COMMAND);
@@ -290,6 +317,7 @@ suite(
           ),
           ["/readyz", "/livez"].map((path) => own.get("metrics-address") + path),
         );
+        assert.equal(render({ paxlock: { enabled: true } }, "shop", chart), resources);
         const template = readFileSync(
           new URL("app/templates/counter.yaml", import.meta.url),
           "utf8",

@@ -37,7 +37,7 @@ export function find<T>(resources: readonly Resource[], kind: string, name = "")
 export function applicationChart(directory: string): string {
   const path = join(directory, "app");
   cpSync(fileURLToPath(new URL("app", import.meta.url)), path, { recursive: true });
-  const dependencies = [{ name: "paxlock", version: "*" }];
+  const dependencies = [{ name: "paxlock", version: "*", condition: "paxlock.enabled" }];
   const chart = { apiVersion: "v2", name: "counter", version: "1.0.0", dependencies };
   writeFileSync(join(path, "Chart.yaml"), JSON.stringify(chart));
   helm(["package", CHART, "--destination", join(path, "charts")]);

@@ -1,7 +1,7 @@
 /** Drives the Kubernetes cluster of `cluster.sh`. */
 import { execFile, execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, realpathSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -11,6 +11,7 @@ import type { ClusterView } from "../../src/commands/paxos/cluster-view.ts";
 import { makeContext } from "../docker/build-context.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import { untilWith } from "../support/until.ts";
+import { LAST_RELEASE, releasedBuild } from "../upgrade/released-build.ts";
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const SCRIPT = join(ROOT, "test/kubernetes/cluster.sh");
@@ -58,6 +59,13 @@ export function startCluster(): Promise<void> {
     await withTemporaryDirectory(async (folder) => buildImage(makeContext(folder), "a", "b"));
   })();
   return started;
+}
+
+/** Builds the image `paxlock:released`, and returns the path of that release's chart. */
+export async function prepareLastRelease(directory: string): Promise<string> {
+  await buildImage(realpathSync(await releasedBuild(LAST_RELEASE.commit)), "released");
+  await sh(`git archive ${LAST_RELEASE.commit} docker | tar -x -C "${directory}"`);
+  return join(directory, "docker/helm");
 }
 
 async function buildImage(context: string, ...tags: readonly string[]): Promise<void> {

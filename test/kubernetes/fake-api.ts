@@ -18,8 +18,10 @@ export class FakeApi {
   readonly api: Api = async (method, { kind, name }, body) => {
     await Promise.resolve();
     if (this.failure !== null) throw new ApiFailure(this.failure, "planted failure");
-    if (method !== "GET" && (this.writesLeft -= 1) < 0) throw new ApiFailure(0, "planted failure");
     const key = `${kind}/${name}`;
+    if (method === "APPLY" && !this.resources.has(key)) this.putSecret(name);
+    if (method === "APPLY") return this.resources.get(key) as Resources[typeof kind];
+    if (method !== "GET" && (this.writesLeft -= 1) < 0) throw new ApiFailure(0, "planted failure");
     const [stored, sent] = [this.resources.get(key), body] as (Stored | undefined)[];
     if (method !== "POST" && stored === undefined) throw new ApiFailure(HTTP.notFound, key);
     if (method === "DELETE") this.resources.delete(key);
@@ -42,7 +44,7 @@ export class FakeApi {
       Buffer.from(text).toString("base64"),
     ]);
     this.resources.set(`secrets/${name}`, {
-      metadata: {},
+      metadata: { resourceVersion: String((this.#version += 1)) },
       data: Object.fromEntries(data) as object,
     });
   }

@@ -7,6 +7,7 @@ import { suite } from "../support/suite.ts";
 import { FakeApi } from "./fake-api.ts";
 
 const SET = "statefulsets/paxlock";
+const SERVICE = "services/paxlock";
 const NAMESPACE = "namespaces/";
 
 /** The node's checks never pass, so the result shows which one decides. */
@@ -14,12 +15,14 @@ function hookOf(ordinal: number, replicas: number): { fake: FakeApi; hook: StopH
   const fake = new FakeApi();
   fake.resources.set(SET, { metadata: {}, spec: { replicas } });
   fake.resources.set(NAMESPACE, { metadata: {} });
+  fake.resources.set(SERVICE, { metadata: {} });
   const hook = new StopHook(
     fake.api,
     { set: "paxlock", ordinal },
     {
       removeSurplus: (count) => Promise.resolve(`above ${count}`),
       tryToStop: () => Promise.resolve("majority"),
+      isServiceGone: () => Promise.resolve(!fake.resources.has(SERVICE)),
     },
   );
   return { fake, hook };
@@ -52,13 +55,17 @@ suite("kubernetes/pods", (test) => {
     assert.is(await other.hook.obstacle(), null);
   });
 
-  test("the hook ends after repeated denials, but not while the API server is down", async () => {
+  test("a denial ends the hook only if the Service is gone too", async () => {
     const { fake, hook } = hookOf(1, 3);
     const { unauthorized, forbidden } = HTTP;
-    for (const failure of [0, 0, 0, 500, forbidden, forbidden, null, forbidden, unauthorized]) {
+    for (const failure of [0, 500, forbidden, forbidden, forbidden, unauthorized, unauthorized]) {
       fake.failure = failure;
       assert.is(await hook.obstacle(), "majority");
     }
+    fake.resources.delete(SERVICE);
+    fake.failure = 0;
+    assert.is(await hook.obstacle(), "majority");
+    fake.failure = forbidden;
     assert.is(await hook.obstacle(), null);
   });
 

@@ -91,6 +91,19 @@ suite("kubernetes/users", (test) => {
       );
     }));
 
+  test("the cluster knows its managed users after the Secrets are lost", () =>
+    withNode(async (request, fake) => {
+      const prometheus = { ...loginOf("prometheus"), limits: null };
+      await applyUsers(fake.api, request, settingsOf([BILLING, prometheus]));
+      await request("ACL", "SETUSER", "manual", "on", ">own");
+      fake.putSecret("default", { password: "secret" });
+      fake.putSecret("billing");
+      await applyUsers(fake.api, request, settingsOf([BILLING]));
+      assert.equal(await request("ACL", "USERS"), ["billing", "default", "helm:users", "manual"]);
+      assert.match(String(await request("ACL", "GETUSER", "helm:users")), "flags,off,passwords,,");
+      assert.is(await request("AUTH", "billing", fake.secret("billing", "password")), "OK");
+    }));
+
   test("an application of another cluster gets no user, and keeps its files", () =>
     withNode(async (request, fake) => {
       const text = `user billing\ncluster-identity ${"a".repeat(32)}\n`;

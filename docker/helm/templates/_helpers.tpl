@@ -1,5 +1,17 @@
+{{/* Helm removes a null only if the chart has a default for that key. */}}
+{{- define "paxlock.dropNulls" -}}
+{{- range $key, $value := . }}
+{{- if kindIs "invalid" $value }}{{ $_ := unset $ $key }}{{ else if kindIs "map" $value }}{{ include "paxlock.dropNulls" $value }}{{ end }}
+{{- end }}
+{{- end }}
+
+{{/* Every template includes this first, so it also prepares the values. A Service's name starts with a letter and has no dot. */}}
 {{- define "paxlock.name" -}}
-{{- $name := .Values.fullnameOverride | default (ternary .Release.Name (printf "%s-paxlock" .Release.Name) (contains "paxlock" .Release.Name)) }}
+{{- include "paxlock.dropNulls" (omit .Values "global") }}
+{{- if not .Values.enabled | and (hasKey .Values "enabled") }}{{ fail "enabled=false works only as the condition of a dependency" }}{{ end }}
+{{- $name := .Release.Name | replace "." "-" }}
+{{- if regexMatch "^[0-9]" $name }}{{ $name = print "paxlock-" $name }}{{ else if not (contains "paxlock" $name) }}{{ $name = print $name "-paxlock" }}{{ end }}
+{{- $name = .Values.fullnameOverride | default $name }}
 {{- if gt (len $name) 40 }}{{ fail (printf "the name %s has more than 40 characters; set fullnameOverride" $name) }}{{ end }}
 {{- $name }}
 {{- end }}
@@ -11,6 +23,11 @@
 {{/* Turns a name of Paxlock into a part of a Kubernetes name. */}}
 {{- define "paxlock.dnsName" -}}
 {{ . | lower | replace "_" "-" }}
+{{- end }}
+
+{{/* Takes the context and a pod's ordinal. */}}
+{{- define "paxlock.foundingRecord" -}}
+{{ include "paxlock.name" (first .) }}-{{ last . }}-founded-{{ include "paxlock.clusterId" (first .) | include "paxlock.dnsName" }}
 {{- end }}
 
 {{/* Helm would print a large number with an exponent. */}}
@@ -41,7 +58,18 @@ metadata:
 
 {{/* A Job runs only once, so its name includes this. Helm keeps the Job of a failed upgrade, hence the revision, which is always 1 in `helm template`. */}}
 {{- define "paxlock.hash" -}}
-{{ list .Values .Chart.Version .Release.Revision | toJson | sha256sum | trunc 10 }}
+{{ list .Values .Chart.Version .Chart.AppVersion .Release.Revision | toJson | sha256sum | trunc 10 }}
+{{- end }}
+
+{{/* Takes a Job's name and its pods' label. Kubernetes refuses to replace a Job whose selector it has generated. */}}
+{{- define "paxlock.jobSelector" -}}
+{{- $labels := dict "app" (last .) "paxlock/job" (first .) | toJson -}}
+manualSelector: true
+selector:
+  matchLabels: {{ $labels }}
+template:
+  metadata:
+    labels: {{ $labels }}
 {{- end }}
 
 {{- define "paxlock.containerSecurity" -}}
@@ -114,17 +142,19 @@ resources:
   requests: { storage: {{ quote .size }} }
 {{- end }}
 
-{{- define "paxlock.tlsSecret" -}}
+{{/* The Secret with the operator's certificate, or an empty string if the chart issues it. */}}
+{{- define "paxlock.ownSecret" -}}
 {{- $tls := .Values.tls }}
 {{- if and $tls.secret $tls.issuerRef }}{{ fail "set only one of tls.secret and tls.issuerRef" }}{{ end }}
 {{- if and $tls.secret $tls.extraHosts }}{{ fail "tls.extraHosts has no effect with tls.secret; add the names to that certificate" }}{{ end }}
 {{- if and (or $tls.secret $tls.issuerRef) (gt (len $tls.authorities) 1) }}{{ fail "tls.authorities lists the chart's own CAs; with your own certificate, use tls.caSecret" }}{{ end }}
 {{- if and $tls.caSecret (not (or $tls.secret $tls.issuerRef)) }}{{ fail "tls.caSecret needs tls.secret or tls.issuerRef" }}{{ end }}
-{{- $tls.secret | default (printf "%s-%s" (include "paxlock.name" .) (ternary "tls" "cert-manager" (empty $tls.issuerRef))) }}
+{{- if $tls.issuerRef }}{{ include "paxlock.name" . }}-cert-manager{{ else }}{{ $tls.secret | default "" }}{{ end }}
 {{- end }}
 
-{{- define "paxlock.caSecret" -}}
-{{ .Values.tls.caSecret | default (include "paxlock.tlsSecret" .) }}
+{{/* The Secret that the pods mount. It has a copy of the operator's certificate, which changes only after the CAs. */}}
+{{- define "paxlock.tlsSecret" -}}
+{{ include "paxlock.name" . }}-tls{{ if include "paxlock.ownSecret" . }}-in-use{{ end }}
 {{- end }}
 
 {{/* The names in the certificate, as a JSON list. Clients reject a wildcard for a name with two labels. */}}
@@ -143,7 +173,7 @@ resources:
 - name: password
   secret: { secretName: {{ include "paxlock.name" . }}, items: [{ key: password, path: password }] }
 - name: ca
-  secret: { secretName: {{ include "paxlock.caSecret" . | quote }}, items: [{ key: ca.crt, path: ca.crt }] }
+  secret: { secretName: {{ include "paxlock.tlsSecret" . | quote }}, items: [{ key: ca.crt, path: ca.crt }] }
 {{- end }}
 
 {{- define "paxlock.loginMounts" -}}

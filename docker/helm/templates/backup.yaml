@@ -15,7 +15,7 @@ apiVersion: batch/v1
 kind: Job
 {{ include "paxlock.metadata" (list . (print "-volume-" (include "paxlock.hash" .))) }}
 spec:
-  template:
+  {{- include "paxlock.jobSelector" (list (print $name "-volume-" (include "paxlock.hash" .)) (print $name "-volume")) | nindent 2 }}
     spec:
       {{- include "paxlock.pod" . | nindent 6 }}
       automountServiceAccountToken: false

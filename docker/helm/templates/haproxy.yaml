@@ -34,8 +34,7 @@ spec:
   template:
     metadata:
       labels: { app: {{ $name }}-haproxy }
-      # HAProxy reads its configuration and the CAs only when it starts.
-      annotations: { paxlock/files-hash: {{ list $config .Values.tls | toJson | sha256sum | quote }} }
+      annotations: { paxlock/files-hash: {{ sha256sum $config | quote }} }
     spec:
       {{- include "paxlock.pod" . | nindent 6 }}
       {{- include "paxlock.spread" (list . (print $name "-haproxy")) | nindent 6 }}
@@ -44,8 +43,17 @@ spec:
         - name: haproxy
           image: {{ quote .Values.haproxy.image }}
           {{- include "paxlock.containerSecurity" . | nindent 10 }}
+          # HAProxy reads the CAs only when it starts or reloads.
           # Without -n, HAProxy sizes its memory by the container's open-file limit, which can be a billion.
-          args: [-n, "10000", -f, /usr/local/etc/haproxy/haproxy.cfg]
+          command:
+            - sh
+            - -c
+            - |
+              loaded=$(cat "$PAXLOCK_CA")
+              while sleep 5; do
+                latest=$(cat "$PAXLOCK_CA") && [ "$latest" != "$loaded" ] && kill -USR2 1 && loaded=$latest
+              done &
+              exec haproxy -W -db -n 10000 -f /usr/local/etc/haproxy/haproxy.cfg
           env:
             {{- range list 1 2 3 }}
             # HAProxy ignores the DNS search path, so this name includes the cluster's domain.
@@ -63,5 +71,5 @@ spec:
         - name: config
           configMap: { name: {{ $name }}-haproxy }
         - name: ca
-          secret: { secretName: {{ include "paxlock.caSecret" . | quote }}, items: [{ key: ca.crt, path: ca.crt }] }
+          secret: { secretName: {{ include "paxlock.tlsSecret" . | quote }}, items: [{ key: ca.crt, path: ca.crt }] }
 {{- end }}

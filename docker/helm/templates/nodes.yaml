@@ -5,7 +5,7 @@
 {{- $records := list }}
 {{- range list 1 2 3 }}
 {{- $peers = append $peers (printf "%d=%s-%d.%s-nodes:16379" . $name . $name) }}
-{{- $records = append $records (printf "%s-%d-founded-%s" $name . (include "paxlock.dnsName" $clusterId)) }}
+{{- $records = append $records (include "paxlock.foundingRecord" (list $ .)) }}
 {{- end }}
 {{- /* The options that the chart sets. Every port uses TLS. */}}
 {{- $own := dict

@@ -3,11 +3,17 @@
 {{- $settings := include "paxlock.syncSettings" . | fromYaml }}
 {{- $written := list $name }}
 {{- if $settings.certificates }}{{ $written = concat $written (list $settings.trust.name $settings.certificates.store.name) }}{{ end }}
-{{- $read := list $settings.trust.name }}
+{{- $created := list (print $name "-store") }}
+{{- $read := list $name }}
+{{- with $settings.ownCertificate }}
+{{- $created = append $created $settings.trust.name }}
+{{- $read = list .identity.name .authorities.name }}
+{{- end }}
+{{- $job := printf "%s-sync-%s" $name $settings.hash }}
 {{- range append $settings.users $settings.admin }}{{ with .source }}{{ $read = append $read .name }}{{ end }}{{ end }}
 {{- $pods := list }}
 {{- range until (int (max 3 .Values.replicas)) }}{{ $pods = append $pods (printf "%s-%d" $name (add1 .)) }}{{ end }}
-{{- /* The Job fills these Secrets. Random values in a template would change each time that it is rendered. */}}
+{{- /* The Job fills these Secrets, and keeps their contents in a Secret that is not rendered. Random values in a template would change each time that it is rendered. */}}
 {{- range $written }}
 apiVersion: v1
 kind: Secret
@@ -47,6 +53,9 @@ kind: Role
 {{ include "paxlock.metadata" (list . "-sync") }}
 rules:
   - { apiGroups: [apps], resources: [statefulsets], verbs: [get], resourceNames: [{{ $name }}] }
+  - { apiGroups: [batch], resources: [jobs], verbs: [get], resourceNames: [{{ $job }}] }
+  - { apiGroups: [""], resources: [configmaps], verbs: [get], resourceNames: [{{ $settings.foundingRecord }}] }
+  - { apiGroups: [""], resources: [secrets], verbs: [get, patch, create], resourceNames: {{ toJson $created }} }
   - { apiGroups: [""], resources: [pods], verbs: [get, delete], resourceNames: {{ toJson $pods }} }
   - { apiGroups: [""], resources: [secrets], verbs: [get, patch], resourceNames: {{ toJson $written }} }
   - { apiGroups: [""], resources: [secrets], verbs: [get], resourceNames: {{ uniq $read | toJson }} }
@@ -60,27 +69,29 @@ spec:
     rules:
       - { action: FailJob, onExitCodes: { operator: In, values: [2] } }
       - { action: Ignore, onPodConditions: [{ type: DisruptionTarget, status: "True" }] }
+  {{- include "paxlock.jobSelector" (list $job (print $name "-sync")) | nindent 2 }}
+    spec:
+      {{- include "paxlock.syncPod" (list . "sync" $settings) | nindent 6 }}
+      restartPolicy: Never
+---
+apiVersion: apps/v1
+kind: Deployment
+{{ include "paxlock.metadata" (list . "-watch") }}
+spec:
+  strategy: { type: Recreate }
+  selector:
+    matchLabels: { app: {{ $name }}-sync, paxlock/command: watch }
   template:
     metadata:
-      labels: { app: {{ $name }}-sync }
-    spec:
-      {{- include "paxlock.pod" . | nindent 6 }}
-      serviceAccountName: {{ $name }}-sync
-      restartPolicy: Never
-      containers:
-        - name: sync
-          {{- include "paxlock.container" . | nindent 10 }}
-          args: [kubernetes, sync, {{ toJson $settings | quote }}]
-          resources:
-            requests: { cpu: 10m, memory: 64Mi }
-            limits: { memory: 256Mi }
+      labels: { app: {{ $name }}-sync, paxlock/command: watch }
+    spec: {{- include "paxlock.syncPod" (list . "watch" $settings) | nindent 6 }}
 {{- with .Values.tls.issuerRef }}
 ---
 apiVersion: cert-manager.io/v1
 kind: Certificate
 {{ include "paxlock.metadata" (list $ "") }}
 spec:
-  secretName: {{ include "paxlock.tlsSecret" $ }}
+  secretName: {{ include "paxlock.ownSecret" $ }}
   issuerRef: {{ toJson . }}
   commonName: {{ $name }}
   dnsNames: {{ include "paxlock.hosts" $ }}

@@ -136,7 +136,7 @@ function kubernetesAdvice(name: string, statefulSet: string, path: string): stri
   const prefix = name.toLowerCase().replaceAll("_", "-");
   return `The cluster has the application ${name}, and runs on Kubernetes. Hand the application over to the Helm chart:
   kubectl create secret generic ${prefix}-password --from-file=${path}/password
-  helm upgrade RELEASE docker/helm --reuse-values --set apps.${name}.passwordSecret=${prefix}-password
+  helm upgrade RELEASE docker/helm --reset-then-reuse-values --set apps.${name}.passwordSecret=${prefix}-password
 Its sidecar then uses the Secret ${prefix}-${statefulSet}. The chart can also create an application by itself: see docs/kubernetes.md.
 `;
 }

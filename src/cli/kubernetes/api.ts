@@ -40,7 +40,12 @@ export interface Pod extends Resource {
   };
 }
 
+interface Job extends Resource {
+  readonly status?: { readonly conditions?: readonly { readonly type: string }[] };
+}
+
 export interface Resources {
+  readonly jobs: Job;
   readonly configmaps: DataResource;
   readonly secrets: DataResource;
   readonly statefulsets: StatefulSet;
@@ -56,9 +61,22 @@ export interface Reference<Kind extends keyof Resources = keyof Resources> {
   readonly namespace?: string | undefined;
 }
 
-export type Method = "GET" | "POST" | "PATCH" | "DELETE";
+export type Method = "GET" | "POST" | "PATCH" | "APPLY" | "DELETE";
 
-/** Sends one request. A PATCH is a JSON merge patch. Rejects with {@link ApiFailure}. */
+const GROUPS: { readonly [Kind in keyof Resources]?: string } = {
+  statefulsets: "apis/apps",
+  jobs: "apis/batch",
+};
+
+const PATCH_TYPES: { readonly [Name in Method]?: string } = {
+  PATCH: "merge-patch+json",
+  APPLY: "apply-patch+yaml",
+};
+
+/**
+ * Sends one request. PATCH is a JSON merge patch. APPLY is a server-side apply, the only way to create a resource that
+ * RBAC can limit to certain names. Rejects with {@link ApiFailure}.
+ */
 export type Api = <Kind extends keyof Resources>(
   method: Method,
   reference: Reference<Kind>,
@@ -88,6 +106,11 @@ export async function unless<Result>(
   }
 }
 
+/** Returns null if the resource has been deleted, or the Role that permits the request. */
+export function unlessGone<Result>(reply: Promise<Result>): Promise<Result | null> {
+  return unless(HTTP.forbidden, unless(HTTP.notFound, reply));
+}
+
 /** Returns the API as the pod's ServiceAccount sees it. Throws a `UsageError` outside a pod. */
 export function podApi(): Api {
   const { KUBERNETES_SERVICE_HOST: host, KUBERNETES_SERVICE_PORT: port } = process.env;
@@ -96,17 +119,22 @@ export function podApi(): Api {
   const read = (name: string): string => readFileSync(join(ACCOUNT_DIRECTORY, name), "utf8");
   return async (method, { kind, name, namespace }, body) => {
     try {
-      const group = kind === "statefulsets" ? "apis/apps" : "api";
-      const scope = `/${group}/v1/namespaces/${namespace ?? read("namespace")}`;
+      const scope = `/${GROUPS[kind] ?? "api"}/v1/namespaces/${namespace ?? read("namespace")}`;
       const rest = kind === "namespaces" ? "" : method === "POST" ? `/${kind}` : `/${kind}/${name}`;
       const payload = body === undefined ? "" : JSON.stringify(body);
       const options = {
-        ...{ host, port, method, ca: read("ca.crt"), agent: false },
-        path: scope + rest,
+        ...{
+          host,
+          port,
+          method: method === "APPLY" ? "PATCH" : method,
+          ca: read("ca.crt"),
+          agent: false,
+        },
+        path: scope + rest + (method === "APPLY" ? "?fieldManager=paxlock" : ""),
         signal: AbortSignal.timeout(TIMEOUT_MS),
         headers: {
           authorization: `Bearer ${read("token")}`,
-          "content-type": `application/${method === "PATCH" ? "merge-patch+" : ""}json`,
+          "content-type": `application/${PATCH_TYPES[method] ?? "json"}`,
           "content-length": Buffer.byteLength(payload),
         },
       };

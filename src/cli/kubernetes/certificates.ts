@@ -1,7 +1,7 @@
 /** Issues the nodes' certificate, and gives the clients the trusted CAs. */
 import { present } from "../../base/assert.ts";
 import { AUTHORITY_DAYS, newAuthority, newNodeIdentity } from "../init/certificates.ts";
-import { CommandFailed, UsageError } from "../output/complain.ts";
+import { UsageError } from "../output/complain.ts";
 import type { Api } from "./api.ts";
 import { Secret } from "./secret.ts";
 import type { CertificateSettings, SyncSettings } from "./settings.ts";
@@ -20,15 +20,8 @@ export async function syncCertificates(
   settings: Settings,
   nowMs = Date.now(),
 ): Promise<string | null> {
+  if (settings.certificates === null) return null;
   const tls = await Secret.read(api, settings.trust);
-  const publish = async (trusted: string): Promise<void> => {
-    for (const { secret } of settings.users)
-      await (await Secret.read(api, secret)).update({ "ca.pem": trusted });
-  };
-  if (settings.certificates === null) {
-    await publish(trustedIn(tls, settings));
-    return null;
-  }
   const { store: storeName, ...wanted } = settings.certificates;
   const { authorities, revision, hosts } = wanted;
   const signer = present(authorities[0], "the schema requires a CA");
@@ -64,7 +57,8 @@ export async function syncCertificates(
     issued.revision === revision &&
     hosts.every((host) => issued.hosts.includes(host));
   const files = isCurrent ? {} : await issue(store, signer, settings.name, hosts);
-  await publish(trusted);
+  for (const { secret } of settings.users)
+    await (await Secret.read(api, secret)).update({ "ca.pem": trusted });
   const changedMs = changesCas ? nowMs : (issued?.changedMs ?? 0);
   await tls.update({
     ...files,
@@ -74,12 +68,6 @@ export async function syncCertificates(
   const dropped = store.keys.filter((key) => !authorities.includes(key.replace(/\.\w+$/, "")));
   await store.update(Object.fromEntries(dropped.map((key) => [key, null])));
   return null;
-}
-
-export function trustedIn(secret: Secret, { trust }: Pick<SyncSettings, "trust">): string {
-  const trusted = secret.get("ca.crt") ?? "";
-  if (trusted === "") throw new CommandFailed(`the Secret ${trust.name} has no ca.crt`);
-  return trusted;
 }
 
 /** Pods see a changed Secret at different times, so each list must trust the signer of the other one. */

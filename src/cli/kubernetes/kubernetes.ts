@@ -1,4 +1,5 @@
 /** `paxlock kubernetes`: the commands that the pods of the Helm chart run. */
+import { lookup } from "node:dns/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Millis } from "../../base/ids.ts";
 import { hasData } from "../../node/auto-join.ts";
@@ -30,8 +31,11 @@ export async function kubernetes(argv: readonly string[]): Promise<void> {
   const [action, settings] = options.operands;
   if (action === "serve" && settings === undefined) return serve(options);
   if (action === "before-stop" && settings === undefined) return beforeStop(options);
-  if (action === "sync" && settings !== undefined) return sync(settings);
-  throw new UsageError("usage: paxlock kubernetes serve | before-stop | sync SETTINGS");
+  if ((action === "sync" || action === "watch") && settings !== undefined)
+    return sync(action, settings);
+  throw new UsageError(
+    "usage: paxlock kubernetes serve | before-stop | sync SETTINGS | watch SETTINGS",
+  );
 }
 
 async function serve(options: SplitOptions): Promise<void> {
@@ -67,16 +71,22 @@ async function beforeStop(options: SplitOptions): Promise<void> {
       ),
     tryToStop: async () =>
       tryToStop({ address: addressAt("127.0.0.1"), timeoutMs: STATUS_WAIT_MS.default }),
+    isServiceGone: async () =>
+      lookup(pod.set).then(
+        () => false,
+        (thrown: unknown) => (thrown as NodeJS.ErrnoException).code === "ENOTFOUND",
+      ),
   });
   if (!hasData(directory)) return;
   await sleep(ENDPOINT_REMOVAL_MS);
   await persist(async () => hook.obstacle(), print);
 }
 
-async function sync(json: string): Promise<void> {
+async function sync(action: "sync" | "watch", json: string): Promise<void> {
   const api = podApi();
   // As process 1 of its container, the command would ignore the signal.
   process.on("SIGTERM", () => process.exit(1));
   const { Sync } = await import("./sync.ts");
-  await new Sync(api, JSON.parse(json) as SyncSettings, print).run();
+  const work = new Sync(api, JSON.parse(json) as SyncSettings, print);
+  await (action === "sync" ? work.run() : work.watch());
 }

@@ -1,5 +1,6 @@
 /** Reads and updates a Secret. */
-import type { Api, Reference } from "./api.ts";
+import { CommandFailed } from "../output/complain.ts";
+import type { Api, Method, Reference } from "./api.ts";
 
 export type SecretName = Omit<Reference, "kind">;
 
@@ -20,6 +21,14 @@ export class Secret {
     return secret;
   }
 
+  /** Reads a Secret that the chart does not render, and creates it if necessary. `app` is its label. */
+  static async own(api: Api, { name }: SecretName, app: string): Promise<Secret> {
+    const secret = new Secret(api, { name });
+    const metadata = { name, labels: { app } };
+    await secret.#send("APPLY", { apiVersion: "v1", kind: "Secret", metadata });
+    return secret;
+  }
+
   get keys(): string[] {
     return Object.keys(this.#data);
   }
@@ -27,6 +36,13 @@ export class Secret {
   get(key: string): string | undefined {
     const value = this.#data[key];
     return value === undefined ? undefined : Buffer.from(value, "base64").toString();
+  }
+
+  /** Throws `CommandFailed` if the key is missing or empty. */
+  require(key: string): string {
+    const value = this.get(key) ?? "";
+    if (value === "") throw new CommandFailed(`the Secret ${this.#reference.name} has no ${key}`);
+    return value;
   }
 
   /** Sets the keys together, and deletes those that are null. Rejects if the Secret has changed since it was read. */
@@ -39,7 +55,7 @@ export class Secret {
     await this.#send("PATCH", { metadata, data: Object.fromEntries(changes) });
   }
 
-  async #send(method: "GET" | "PATCH", body?: object): Promise<void> {
+  async #send(method: Method, body?: object): Promise<void> {
     const { metadata, data = {} } = await this.#api(method, this.#reference, body);
     this.#version = metadata.resourceVersion;
     this.#data = data;

@@ -1,4 +1,4 @@
-/** The argument of `paxlock kubernetes sync`, which `docker/helm/templates/sync.yaml` derives from the values. */
+/** The argument of `paxlock kubernetes sync` and `watch`, which `docker/helm/templates/sync.yaml` derives from the values. */
 import type { SecretName } from "./secret.ts";
 
 export interface SyncSettings {
@@ -6,14 +6,18 @@ export interface SyncSettings {
   readonly name: string;
   /** Identifies the values. The StatefulSet has the current hash as an annotation. */
   readonly hash: string;
+  /** The ConfigMap that exists once the cluster has been created. */
+  readonly foundingRecord: string;
   /** The time in which a changed Secret reaches every pod. */
   readonly secretDelayMs: number;
   /** The addresses for agents. */
   readonly addresses: readonly string[];
-  /** The Secret whose `ca.crt` the clients trust. */
+  /** The Secret from which the nodes read their certificate and the CAs. */
   readonly trust: SecretName;
   /** Null if the certificate comes from elsewhere. */
   readonly certificates: CertificateSettings | null;
+  /** Absent if the chart issues the certificate. */
+  readonly ownCertificate?: OwnCertificate;
   readonly admin: Login;
   readonly users: readonly User[];
 }
@@ -25,6 +29,14 @@ export interface CertificateSettings {
   readonly authorities: readonly string[];
   readonly revision: string;
   readonly hosts: readonly string[];
+}
+
+/** The operator's Secrets, which no pod mounts. */
+export interface OwnCertificate {
+  /** Has `tls.crt` and `tls.key`. */
+  readonly identity: SecretName;
+  /** Has `ca.crt`. */
+  readonly authorities: SecretName;
 }
 
 export interface Login {

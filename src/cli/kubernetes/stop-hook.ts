@@ -2,22 +2,19 @@
 import { ApiFailure, HTTP, type Api } from "./api.ts";
 import type { PodName } from "./members.ts";
 
-/** An API server that is starting can deny a few requests. */
-const DENIALS_MAX = 3;
-
-/** Each method returns what the node must wait for, or null. */
 export interface StoppingNode {
-  /** Advances the removal of the members above `replicas`. */
+  /** Advances the removal of the members above `replicas`. Returns what remains to be done, or null. */
   removeSurplus(replicas: number): Promise<string | null>;
-  /** Runs the check of `paxlock status --before-stop`. */
+  /** Runs the check of `paxlock status --before-stop`. Returns what the node must wait for, or null. */
   tryToStop(): Promise<string | null>;
+  /** True only if DNS replies that the cluster's Service does not exist. */
+  isServiceGone(): Promise<boolean>;
 }
 
 export class StopHook {
   readonly #api: Api;
   readonly #pod: PodName;
   readonly #node: StoppingNode;
-  #denials = 0;
   /** The last known size of the StatefulSet. */
   #replicas = Infinity;
 
@@ -45,13 +42,12 @@ export class StopHook {
       const namespace = await this.#api("GET", { kind: "namespaces", name: "" });
       const isWanted = [set, namespace].every(({ metadata }) => !metadata.deletionTimestamp);
       this.#replicas = isWanted ? set.spec.replicas : 0;
-      this.#denials = 0;
     } catch (thrown) {
       if (!(thrown instanceof ApiFailure)) throw thrown;
-      // `helm uninstall` also deletes the ServiceAccount and its Role.
+      // `helm uninstall` also deletes the ServiceAccount and its Role, but a denial alone can have other causes.
       const isDenied = thrown.status === HTTP.unauthorized || thrown.status === HTTP.forbidden;
-      this.#denials = isDenied ? this.#denials + 1 : 0;
-      if (thrown.status === HTTP.notFound || this.#denials >= DENIALS_MAX) this.#replicas = 0;
+      if (thrown.status === HTTP.notFound || (isDenied && (await this.#node.isServiceGone())))
+        this.#replicas = 0;
     }
   }
 }

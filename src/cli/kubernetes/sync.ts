@@ -1,4 +1,4 @@
-/** The chart's Job, which brings the Secrets and the cluster in line with the values. */
+/** The chart's Job and its watcher, which bring the Secrets and the cluster in line with the values. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Millis } from "../../base/ids.ts";
 import { toBytes } from "../../config/values.ts";
@@ -7,12 +7,14 @@ import { NodeUnreachable } from "../connection/node-client.ts";
 import { timeSinceFailure } from "../connection/retry.ts";
 import type { Request } from "../init/users.ts";
 import { UsageError } from "../output/complain.ts";
-import type { Api, StatefulSet } from "./api.ts";
-import { syncCertificates, trustedIn } from "./certificates.ts";
+import { HTTP, unless, type Api, type StatefulSet } from "./api.ts";
+import { syncCertificates } from "./certificates.ts";
 import { CLIENT_PORT, clusterStatus, removeSurplus } from "./members.ts";
+import { followCertificate } from "./own-certificate.ts";
 import { persist } from "./persist.ts";
 import { Secret } from "./secret.ts";
 import type { Login, SyncSettings } from "./settings.ts";
+import { Store } from "./store.ts";
 import { deleteStuckPods } from "./stuck-pods.ts";
 import { applyUsers, currentPassword, dropOldPasswords, withOldPasswords } from "./users.ts";
 
@@ -21,15 +23,19 @@ const HASH_ANNOTATION = "paxlock/values-hash";
 /** How long after the Job a deployment tool may update the StatefulSet. */
 const APPLY_MS: Millis = 300_000;
 
+const WATCH_MS: Millis = 5_000;
+
 type Obstacle = Promise<string | null>;
 
 export class Sync {
+  readonly #store: Store;
   readonly #api: Api;
   readonly #settings: SyncSettings;
   readonly #log: (text: string) => void;
 
   constructor(api: Api, settings: SyncSettings, log: (text: string) => void) {
-    this.#api = api;
+    this.#store = new Store(api, settings, log);
+    this.#api = this.#store.api;
     this.#settings = settings;
     this.#log = log;
   }
@@ -37,28 +43,58 @@ export class Sync {
   /** Waits as long as necessary. Rejects with `UsageError` if the values cannot be applied, but removes members first. */
   async run(): Promise<void> {
     await this.#persist(async () => {
+      await this.#store.restore();
+      await this.#store.noteApplied(null);
       await currentPassword(this.#api, this.#settings.admin);
       return null;
     });
-    const certificates = this.#persist(async (set) => this.#syncCertificates(set));
+    const certificates = this.#persist(async (set) => this.#followCertificate(set)).then(async () =>
+      this.#persist(async () => syncCertificates(this.#api, this.#settings)),
+    );
     const members = this.#persist(async (set) => this.#syncMembers(set));
     // The users' Secrets also receive the CAs, and concurrent updates would conflict.
     const users = certificates.then(async () => this.#syncUsers());
     await Promise.allSettled([members, users]);
     await Promise.all([members, users]);
+    await this.#persist(async () => this.#store.noteApplied(this.#settings.hash).then(() => null));
     this.#log("the cluster matches the values");
   }
 
-  async #syncCertificates(set: StatefulSet): Obstacle {
-    const { certificates, trust } = this.#settings;
-    try {
-      // The operator's CAs would cut off the agents unless one has signed the certificate of a ready node.
-      if (certificates === null) await this.#inCluster(set, async () => Promise.resolve(null));
-    } catch (thrown) {
-      if (!(thrown instanceof NodeUnreachable)) throw thrown;
-      return `no ready node works with the CAs in the Secret ${trust.name} yet (${thrown.message}); if you are changing the CA, first put both in tls.caSecret`;
+  /** Repairs what changes without new values: Secrets that a tool has emptied, and a renewed certificate. */
+  async watch(): Promise<never> {
+    const { name, hash } = this.#settings;
+    const job = { kind: "jobs", name: `${name}-sync-${hash}` } as const;
+    const work = { isChecked: false, isLeft: false };
+    for (; ; await sleep(WATCH_MS)) {
+      await this.#persist(async (set) => {
+        await this.#store.restore();
+        if (!work.isChecked) {
+          // A tool that does not prune keeps the finished Job of values that return. Two runs must not overlap.
+          const { conditions = [] } =
+            (await unless(HTTP.notFound, this.#api("GET", job)))?.status ?? {};
+          const isFinished = conditions.some(
+            ({ type }) => type === "Complete" || type === "Failed",
+          );
+          work.isLeft = isFinished && (await this.#store.applied()) !== hash;
+          work.isChecked = isFinished;
+        }
+        return this.#followCertificate(set);
+      });
+      if (work.isLeft) void this.run().catch((thrown: unknown) => this.#log(String(thrown)));
+      work.isLeft = false;
     }
-    return syncCertificates(this.#api, this.#settings);
+  }
+
+  #followCertificate(set: StatefulSet): Obstacle {
+    const isEnough = async (ca: string): Promise<boolean> =>
+      this.#inCluster(set, async () => Promise.resolve(null), ca).then(
+        () => true,
+        (thrown: unknown) => {
+          if (thrown instanceof NodeUnreachable) return false;
+          throw thrown;
+        },
+      );
+    return followCertificate(this.#api, this.#settings, isEnough);
   }
 
   async #syncMembers(set: StatefulSet): Obstacle {
@@ -109,11 +145,15 @@ export class Sync {
   }
 
   /** Does nothing if the cluster has been stopped. */
-  async #inCluster(set: StatefulSet, use: (request: Request) => Obstacle): Obstacle {
+  async #inCluster(
+    set: StatefulSet,
+    use: (request: Request) => Obstacle,
+    trusted?: string,
+  ): Obstacle {
     if (set.spec.replicas === 0) return null;
     const { name: host, admin, trust } = this.#settings;
     const password = toBytes(await currentPassword(this.#api, admin));
-    const ca = trustedIn(await Secret.read(this.#api, trust), this.#settings);
+    const ca = trusted ?? (await Secret.read(this.#api, trust)).require("ca.crt");
     return withCluster({ host, port: CLIENT_PORT, password, tls: { ca } }, async (cluster) =>
       use(async (...words) => cluster.request(...words)),
     );
