@@ -52,7 +52,7 @@ import type { NxWaits } from "./locks/nx-waits.ts";
 import { guarded, planAfterFailure } from "./connections/request-failure.ts";
 import type { PubSub } from "./messages/pubsub.ts";
 import type { Counters } from "./diagnostics/statistics.ts";
-import type { TenantTraffic } from "./tenants/tenant-traffic.ts";
+import type { TenantTraffic } from "./admission/tenant-traffic.ts";
 import type { Tracking } from "./messages/tracking.ts";
 
 /** Replaces the plan of a command whose client has already disconnected, see `StaleInput`. */

@@ -48,7 +48,7 @@ import { SlowLog } from "./diagnostics/slow-log.ts";
 import { Counters } from "./diagnostics/statistics.ts";
 import type { LinkServer } from "./streams/links.ts";
 import { isLinkRequest, Links } from "./streams/links.ts";
-import { TenantTraffic } from "./tenants/tenant-traffic.ts";
+import { TenantTraffic } from "./admission/tenant-traffic.ts";
 import { Tracking } from "./messages/tracking.ts";
 import { applyUser } from "./connections/user-changes.ts";
 import type { UserWatch } from "./connections/user-watch.ts";

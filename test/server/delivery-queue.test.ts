@@ -9,7 +9,7 @@ import type { Connection } from "../../src/server/connections/connection.ts";
 import { PubSub } from "../../src/server/messages/pubsub.ts";
 import type { Frame } from "../../src/server/messages/subscriber.ts";
 import { SHARED_SLICE_MS } from "../../src/server/tenants/delivery-queue.ts";
-import { TenantTraffic } from "../../src/server/tenants/tenant-traffic.ts";
+import { TenantTraffic } from "../../src/server/admission/tenant-traffic.ts";
 import { suite } from "../support/suite.ts";
 import { VirtualNode } from "./virtual-node.ts";
 

@@ -1,6 +1,6 @@
 /** The order of urgent items within a flow. `sim/fair-queue.long.ts` tests the shares of the flows. */
 import * as assert from "uvu/assert";
-import { FairQueue, URGENT_IN_A_ROW_MAX } from "../../src/server/tenants/fair-queue.ts";
+import { FairQueue, URGENT_IN_A_ROW_MAX } from "../../src/server/admission/fair-queue.ts";
 import { suite } from "../support/suite.ts";
 
 function take(queue: FairQueue<number, string>): string | undefined {

@@ -1,6 +1,6 @@
 /** How the fair queue measures the work of commands. */
 import * as assert from "uvu/assert";
-import { MeasuredWork } from "../../src/server/tenants/measured-work.ts";
+import { MeasuredWork } from "../../src/server/admission/measured-work.ts";
 import { suite } from "../support/suite.ts";
 
 /** Returns the measured work after runs that took these times. */

@@ -7,7 +7,7 @@ import { NO_HISTORY_IN_TIME, TOO_MANY_IN_FLIGHT } from "../../group/error-replie
 import { NO_GROUP } from "../../router/routes.ts";
 import { CatchUp } from "../catch-up.ts";
 import { DEGRADED, OVERLOADED } from "../error-replies.ts";
-import type { TenantTraffic } from "../tenants/tenant-traffic.ts";
+import type { TenantTraffic } from "./tenant-traffic.ts";
 import { claimsOf, classOf, mayReleaseUnowned } from "./classify.ts";
 import type { Hold, Request, Verdict } from "./request.ts";
 import { isResent } from "./request.ts";

@@ -35,7 +35,7 @@ import { PendingReply } from "./reply-queue.ts";
 import type { ClientSession } from "./session.ts";
 import type { SlowLog } from "../diagnostics/slow-log.ts";
 import type { ConnectionStream } from "../streams/connection-stream.ts";
-import type { StartedCommand } from "../tenants/command-queue.ts";
+import type { StartedCommand } from "../admission/command-queue.ts";
 import type { TrackedCommand } from "../messages/tracker.ts";
 import { Lane } from "../../router/lane.ts";
 

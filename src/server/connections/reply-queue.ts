@@ -11,7 +11,7 @@ import type { Reply } from "../../base/reply.ts";
 import type { RequestTrace } from "../../group/request-trace.ts";
 import type { ClientContext, Lane, RoutedSink } from "../../router/lane.ts";
 import type { StreamCommand } from "../streams/connection-stream.ts";
-import type { StartedCommand } from "../tenants/command-queue.ts";
+import type { StartedCommand } from "../admission/command-queue.ts";
 import type { TrackedCommand } from "../messages/tracker.ts";
 
 /** The connection that owns a queue and writes the replies that reach its head. */

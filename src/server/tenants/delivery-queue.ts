@@ -7,8 +7,8 @@ import type { Millis } from "../../base/ids.ts";
 import { DELIVERY_BYTES_MAX, DELIVERY_WAIT_MS_MAX, SLICE_MS } from "../../base/limits.ts";
 import type { Clock, Scheduler } from "../../base/ports.ts";
 import type { Delivery } from "../../group/tenant-meter.ts";
-import { FairQueue } from "./fair-queue.ts";
-import type { Flows } from "./flows.ts";
+import { FairQueue } from "../admission/fair-queue.ts";
+import type { Flows } from "../admission/flows.ts";
 
 /** The slice while several flows are active. A request needs several iterations of the event loop. */
 export const SHARED_SLICE_MS: Millis = 2;

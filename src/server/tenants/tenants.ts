@@ -5,7 +5,7 @@ import type { Catalog } from "../../group/catalog.ts";
 import type { EventSource } from "../../group/subscriptions.ts";
 import type { TenantRecord } from "../../machine/access/tenants.ts";
 import { databaseOf } from "../../machine/access/tenants.ts";
-import type { TenantTraffic } from "./tenant-traffic.ts";
+import type { TenantTraffic } from "../admission/tenant-traffic.ts";
 
 type TenantSource = Pick<Catalog, "tenant" | "tenantNames">;
 

@@ -96,7 +96,7 @@ export class PauseLimit {
       if (awaitedNewGroup && / for p?subscribe /.test(what()) && ms <= subscriptionToNewGroup)
         return;
     }
-    // The peers respect the turn of a silent node until its report is one second old; see `server/tenants/long-command-rota.ts`.
+    // The peers respect the turn of a silent node until its report is one second old; see `server/admission/long-command-rota.ts`.
     // Allowed by known-limits.md: "Any frozen node can delay new or slow scripts by a second"
     if (this.#hasSilentTurn && SCRIPT_WAIT.test(what()) && ms <= PAUSE_MS_MAX.election) return;
     throw new NotAlive(`a pause is at most ${this.#limitMs} ms: ${Math.round(ms)} ms of ${what()}`);

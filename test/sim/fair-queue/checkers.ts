@@ -5,7 +5,7 @@ import {
   RESERVED_MS,
   SHARED_WINDOW_MS,
   VERY_LONG_MS,
-} from "../../../src/server/tenants/command-queue.ts";
+} from "../../../src/server/admission/command-queue.ts";
 import { Violation } from "../checkers/checker.ts";
 import type { Load, QueueRun, Sent } from "./queue-run.ts";
 

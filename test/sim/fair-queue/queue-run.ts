@@ -7,7 +7,7 @@ import { Prng } from "../../../src/base/prng.ts";
 import type { Plan } from "../../../src/commands/plan.ts";
 import { Request } from "../../../src/server/admission/request.ts";
 import type { Connection } from "../../../src/server/connections/connection.ts";
-import { TenantTraffic } from "../../../src/server/tenants/tenant-traffic.ts";
+import { TenantTraffic } from "../../../src/server/admission/tenant-traffic.ts";
 import { EventQueue } from "../event-queue.ts";
 
 /** The clients of one flow. Each sends its next command when it has the reply to the last one. */

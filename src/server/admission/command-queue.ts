@@ -9,8 +9,8 @@
  */
 import type { Millis } from "../../base/ids.ts";
 import type { Clock, Scheduler } from "../../base/ports.ts";
-import type { Overload } from "../admission/overload.ts";
-import { WAIT_MS_MAX } from "../admission/overload.ts";
+import type { Overload } from "./overload.ts";
+import { WAIT_MS_MAX } from "./overload.ts";
 import type { Command, Estimates } from "./estimates.ts";
 import { COMMAND_MS } from "./estimates.ts";
 import { FairQueue } from "./fair-queue.ts";

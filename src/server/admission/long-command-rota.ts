@@ -7,7 +7,7 @@
  */
 import type { Millis } from "../../base/ids.ts";
 import type { Flow } from "./flows.ts";
-import type { Peers } from "./tenant-rates.ts";
+import type { Peers } from "../tenants/tenant-rates.ts";
 
 /** A node repeats its numbers this often. Older ones are ignored, because their node has probably failed. */
 const REPEAT_MS: Millis = 250;

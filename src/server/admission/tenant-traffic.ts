@@ -10,19 +10,19 @@ import type { Delivery, TenantMeter } from "../../group/tenant-meter.ts";
 import { workKind } from "../../group/tenant-meter.ts";
 import { tenantOf } from "../../machine/namespace.ts";
 import { isHeavy as isHeavyOperation } from "../../machine/operations/heavy.ts";
-import { classOf } from "../admission/classify.ts";
-import type { Overload } from "../admission/overload.ts";
-import type { Request, Verdict } from "../admission/request.ts";
-import { isResent } from "../admission/request.ts";
+import { classOf } from "./classify.ts";
+import type { Overload } from "./overload.ts";
+import type { Request, Verdict } from "./request.ts";
+import { isResent } from "./request.ts";
 import type { Connection } from "../connections/connection.ts";
 import { CommandQueue } from "./command-queue.ts";
-import { DeliveryQueue } from "./delivery-queue.ts";
+import { DeliveryQueue } from "../tenants/delivery-queue.ts";
 import { Estimates } from "./estimates.ts";
 import type { Flow } from "./flows.ts";
 import { Flows } from "./flows.ts";
 import { MeasuredWork } from "./measured-work.ts";
-import type { Peers } from "./tenant-rates.ts";
-import { TenantRates } from "./tenant-rates.ts";
+import type { Peers } from "../tenants/tenant-rates.ts";
+import { TenantRates } from "../tenants/tenant-rates.ts";
 import { LongCommandRota } from "./long-command-rota.ts";
 
 /** How often the reports of the peers are read while commands arrive. */
