@@ -2,7 +2,7 @@
 import * as assert from "uvu/assert";
 import type { AgentFrame } from "../../src/agent/frames.ts";
 import { present } from "../../src/base/assert.ts";
-import { GROUPS_MAX } from "../../src/base/limits.ts";
+import { GROUPS_MAX, HEAVY_WINDOW_START } from "../../src/base/limits.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { MessageCursor } from "../../src/server/streams/message-cursor.ts";
 import { CALL } from "../sim/script-engine.ts";
@@ -111,13 +111,15 @@ suite("streams on a simulated node", (test) => {
     assert.match(link.text, /^-UNKNOWN .*ERR/);
   });
 
-  test("an overloaded node rejects new commands, but keeps resent ones until it can run them", () => {
+  test("an overloaded node rejects new commands, but runs resent ones", () => {
     const node = new TestNode();
     node.frontEnd.intake.isBacklogged = () => true;
     const link = new TestLink(node);
-    const data = link.data("INCR k", "INCR k", "INCR k");
+    // Overdue commands run while their connection's window has room.
+    const counts = Array.from({ length: 4 * HEAVY_WINDOW_START }, (_, at) => `:${at + 1}\r\n`);
+    const data = link.data(...counts.map(() => "INCR k"));
     link.send({ ...OPEN, resentThrough: data.bytes.length }, data);
-    const other = node.run("INCR l", "INCR l");
+    const other = node.run(...counts.map(() => "INCR l"));
     const { overload } = node.frontEnd.intake;
     overload.isOn = () => true;
     overload.backlogOf(0).overloadedUntilMs = Infinity;
@@ -126,7 +128,7 @@ suite("streams on a simulated node", (test) => {
 
     node.frontEnd.intake.isBacklogged = () => false;
     node.pass(100);
-    assert.is(link.text, ":1\r\n:2\r\n:3\r\n");
+    assert.is(link.text, counts.join(""));
   });
 
   test("the requests that piled up in a failover leave a tenant's RATE to the next ones", () => {
