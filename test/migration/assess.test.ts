@@ -189,6 +189,21 @@ suite("migration/assess", (test) => {
     assert.equal(kinds(report), ["10.0.0.1 locks-only 1"]);
   });
 
+  test("a plain DEL after the lease is an overrun", () => {
+    const report = assessed([take(0, A, "job"), line(1_500, A, "DEL job")]);
+    assert.equal([locks(report), kinds(report)], [["job 1 1"], ["10.0.0.1 locks-only 1"]]);
+  });
+
+  test("names without numbers are folded, and keep their clients", () => {
+    const words = [..."ghijklmnopqrstuvwxyz"].flatMap((letter) => [`${letter}ann`, `${letter}bob`]);
+    const keys = words.flatMap((word) => [`mail:${word}@example.com`, `post:${word}`]);
+    const report = assessed(keys.map((key, ms) => take(ms, A, key) + release(ms, A, key)));
+    assert.equal(
+      [locks(report).sort(), kinds(report)],
+      [["mail:* 40 0", "post:* 40 0"], ["10.0.0.1 locks-only 1"]],
+    );
+  });
+
   test("databases stay apart, whatever their numbers, and FLUSHDB empties one", () => {
     const [one, other] = ["3 10.0.0.1:1000", "200 10.0.0.1:1001"];
     const round = (ms: number): string => take(ms, one, "job") + take(ms, other, "job");

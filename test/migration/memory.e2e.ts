@@ -65,7 +65,7 @@ suite(
       assert.is(patterns.find(({ pattern }) => pattern === "order:*")?.released, rounds);
       assert.is(
         clients.reduce((sum, { connections }) => sum + connections, 0),
-        rounds + 52,
+        rounds + 53,
       );
       assert.match(caveats.join(), "keys were forgotten");
       assert.ok(usedMb < Number(limitMb), `${usedMb} MB`);

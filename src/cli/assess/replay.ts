@@ -11,7 +11,7 @@ import { evalOperation } from "../../machine/operation.ts";
 import type { ScriptEngine } from "../../machine/script/port.ts";
 import { HASHES } from "../../server/hashes.ts";
 import { LockCollector } from "../../statistics/collector.ts";
-import { patternHash, patternOf } from "../../statistics/name-pattern.ts";
+import { patternHash } from "../../statistics/name-pattern.ts";
 import type { PatternRow } from "../../statistics/pattern-row.ts";
 
 export interface RecordedScript {
@@ -71,13 +71,13 @@ export class Replay {
   }
 
   /** Returns the pattern under which the key is counted now. Patterns are merged over time. */
-  patternOf(_redisDb: number, key: string): string {
-    return patternOf(key);
+  patternOf(redisDb: number, key: string): string {
+    return this.#collector.patternOf(this.#databases.get(redisDb) ?? DATABASES, key);
   }
 
   rowOf(redisDb: number, key: string): PatternRow | null {
-    const pattern = this.patternOf(redisDb, key);
-    return this.rowsOf(redisDb).find((row) => row.pattern === pattern) ?? null;
+    const db = this.#databases.get(redisDb);
+    return db === undefined ? null : this.#collector.rowOf(db, key);
   }
 
   /** Moves the time, and expires the leases that have ended. */
