@@ -18,6 +18,7 @@ const ENTRIES = 100;
 const NAMES: Readonly<Record<string, (word: string, number: number) => string>> = {
   numbered: (word, number) => `lock:${word}:${10_000_000 + number}`,
   UUID: (word) => `lock:${word}:${randomUUID()}`,
+  slug: (word) => `lock:${word}:${randomUUID().replaceAll(/\d/g, "x").slice(0, 18)}`,
 };
 
 function pairsCase(names: string, isOn: boolean): Case {

@@ -27,7 +27,7 @@ export interface PatternCounts<Counted extends TallyData = Tally> {
   readonly hour: Counted;
   /** The most contended locks, worst first. The previous release reports neither this nor the following fields. */
   readonly locks?: readonly LockReport[];
-  readonly examples?: Examples;
+  readonly examples?: Examples | undefined;
   /** See `PatternRow.isMerged`. */
   readonly isMerged?: boolean;
 }
@@ -108,7 +108,10 @@ export function ranked<Row extends PatternCounts>(rows: readonly Row[], window: 
 /** Adds the rows after the first `count` to the row of all other patterns in their database. */
 export function limited(rows: readonly PatternCounts[], count: number): readonly PatternCounts[] {
   if (rows.length <= count) return rows;
-  return summed(rows.map((row, index) => (index < count ? row : { ...row, pattern: null })));
+  const isKept = ({ pattern }: PatternCounts, index: number): boolean =>
+    index < count && pattern !== null;
+  const others = rows.filter((row, index) => !isKept(row, index));
+  return [...rows.filter(isKept), ...summed(others.map((row) => ({ ...row, pattern: null })))];
 }
 
 function summed(rows: readonly PatternCounts<TallyData>[]): PatternCounts[] {
@@ -117,11 +120,6 @@ function summed(rows: readonly PatternCounts<TallyData>[]): PatternCounts[] {
     const { db, pattern } = row;
     const name = pattern === null ? `${db}` : `${db} ${pattern}`;
     const sum = sums.get(name);
-    const examples: Examples = { late: [], "near-expiry": [], expiring: [] };
-    for (const warning of LEASE_WARNINGS) {
-      const keys = [...(sum?.examples?.[warning] ?? []), ...(row.examples?.[warning] ?? [])];
-      examples[warning] = [...new Set(keys)].slice(0, EXAMPLES_MAX);
-    }
     const locks = [...(sum?.locks ?? []), ...(row.locks ?? [])].sort(worstFirst);
     sums.set(name, {
       db,
@@ -129,9 +127,17 @@ function summed(rows: readonly PatternCounts<TallyData>[]): PatternCounts[] {
       recent: (sum?.recent ?? new Tally()).add(row.recent),
       hour: (sum?.hour ?? new Tally()).add(row.hour),
       locks: locks.slice(0, WORST_LOCKS_MAX),
-      examples,
+      examples: joined(sum?.examples, row.examples),
       isMerged: sum?.isMerged === true || row.isMerged === true,
     });
   }
   return [...sums.values()];
+}
+
+function joined(one: Examples | undefined, other: Examples | undefined): Examples | undefined {
+  if (one === undefined || other === undefined) return one ?? other;
+  const examples = { ...one };
+  for (const warning of LEASE_WARNINGS)
+    examples[warning] = [...new Set([...one[warning], ...other[warning]])].slice(0, EXAMPLES_MAX);
+  return examples;
 }

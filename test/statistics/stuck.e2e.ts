@@ -8,7 +8,8 @@ import Redlock from "redlock5";
 import * as assert from "uvu/assert";
 import { launchBrowser, loaded } from "../http/dashboard/stage.ts";
 import { withAgent } from "../support/agent-process.ts";
-import { addManualTenant, TENANT_LOGIN } from "../support/manual-tenant.ts";
+import { TENANT_LOGIN } from "../support/manual-tenant.ts";
+import { taken } from "../support/moves.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { runPaxlock } from "../support/paxlock-process.ts";
 import { suite } from "../support/suite.ts";
@@ -24,7 +25,7 @@ async function startIncidents(holdersPort: number, pollersPort: number): Promise
   const clients: Redis[] = [];
   const over = new AbortController();
   const connect = (port: number, connectionName: string): Redlock => {
-    const redis = new Redis(port, { connectionName });
+    const redis = new Redis(port, { connectionName, retryStrategy: () => null });
     clients.push(redis);
     return new Redlock([redis], POLLING);
   };
@@ -130,9 +131,20 @@ suite(
       await withPaxlockCluster(
         { doors: ["http"], args: ["--groups", "1"] },
         async (cluster, scratch) => {
-          await addManualTenant(cluster);
           const admin = await cluster.node(1).client();
-          await admin.call("ACL", "SETUSER", "prometheus", "on", ">x", "+info");
+          await taken(admin, "TENANT", "SET", "orders");
+          await taken(
+            admin,
+            "ACL",
+            "SETUSER",
+            user,
+            "on",
+            `>${password}`,
+            "~*",
+            "+@all",
+            "tenant=orders",
+          );
+          await taken(admin, "ACL", "SETUSER", "prometheus", "on", ">x", "+info");
           const passwordFile = join(scratch, "password");
           writeFileSync(passwordFile, password, { mode: 0o600 });
           const args = ["--user", user, "--requirepass-file", passwordFile];
