@@ -620,10 +620,9 @@ suite(
           await page.locator("th[aria-sort=descending]").waitFor();
           assert.equal(await names.allTextContents(), shown.toReversed());
           await names.first().click();
-          await page.getByText("1–1 of 1").waitFor();
-          assert.equal(await lockNames(page).allTextContents(), [
-            "<img src=x onerror=alert()>[\\xff]:1",
-          ]);
+          const held = page.locator("section", { hasText: "Held now" }).getByRole("link");
+          await held.first().waitFor();
+          assert.equal(await held.allTextContents(), ["<img src=x onerror=alert()>[\\xff]:1"]);
         });
       }),
     );

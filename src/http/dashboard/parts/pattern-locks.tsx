@@ -21,12 +21,18 @@ interface Props {
   readonly others: readonly PatternStats[];
 }
 
-/** The rules take bytes, and treat every non-ASCII byte as a letter. */
-function shapeOf(name: string): string {
-  return withoutAddresses(patternOf(name.replaceAll(/\P{ASCII}/gu, "z")));
+/** Converts the API's notation to bytes, which the rules take. They treat all non-ASCII bytes alike. */
+function bytesOf(text: string): string {
+  return text.replaceAll(/\\x([\da-f]{2})|\\\\|\P{ASCII}/gu, (found, hex?: string) => {
+    if (hex !== undefined) return String.fromCharCode(parseInt(hex, 16));
+    return found === "\\\\" ? "\\" : "\xff".repeat(new TextEncoder().encode(found).length);
+  });
 }
 
-const shapeOfRow = ({ pattern }: PatternStats): string => shapeOf(exampleOf(pattern ?? "", "1234"));
+const shapeOf = (key: string): string => withoutAddresses(patternOf(bytesOf(key)));
+
+const shapeOfRow = ({ pattern }: PatternStats): string =>
+  withoutAddresses(patternOf(exampleOf(bytesOf(pattern ?? ""), "1234")));
 
 export function PatternLocks({ row, others }: Props): VNode {
   const { tenant, db, pattern } = row;
