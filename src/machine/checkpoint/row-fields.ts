@@ -58,6 +58,17 @@ export function rowFormat<Source, Row>(
   return describe as RowFormat<Source, Readonly<Row>>;
 }
 
+/**
+ * Turns a new row into one of another kind, with more fields. Do not spread the row instead: V8 would build a hidden class
+ * for each result, which makes a checkpoint five times slower.
+ */
+export function extendRow<Row extends object, More extends { readonly kind: string }>(
+  row: Row,
+  more: More,
+): Omit<Row, "kind"> & More {
+  return Object.assign(row, more);
+}
+
 /** Copies each value unchanged. */
 export const COPY: RowFields = {
   varint: (value) => value,

@@ -5,7 +5,7 @@ import type { HeapItem } from "../../base/collections/heap.ts";
 import { NOT_IN_HEAP } from "../../base/collections/heap.ts";
 import type { Millis } from "../../base/ids.ts";
 import { encodeHolds } from "../locks/libraries/collection-hold.ts";
-import { COPY, rowFormat } from "../checkpoint/row-fields.ts";
+import { COPY, extendRow, rowFormat } from "../checkpoint/row-fields.ts";
 import { NOT_STORED } from "../checkpoint/row-ledger.ts";
 import { Hash } from "./hash.ts";
 import type { Content } from "./value-type.ts";
@@ -129,18 +129,20 @@ export const CONTENT_ROW = rowFormat((fields, from: Item) => ({
 }));
 
 /** A hash or sorted set that is a lock. */
-export const COLLECTION_LOCK_ROW = rowFormat((fields, from: Item) => ({
-  ...CONTENT_ROW(fields, from),
-  kind: "collection-lock" as const,
-  holds: fields.texts(from.holds),
-}));
+export const COLLECTION_LOCK_ROW = rowFormat((fields, from: Item) =>
+  extendRow(CONTENT_ROW(fields, from), {
+    kind: "collection-lock" as const,
+    holds: fields.texts(from.holds),
+  }),
+);
 
 /** A hash in which a field has or had a TTL. It may have no holders. */
-export const LEASED_HASH_ROW = rowFormat((fields, from: Item) => ({
-  ...COLLECTION_LOCK_ROW(fields, from),
-  kind: "leased-hash" as const,
-  leases: fields.texts(from.leases),
-}));
+export const LEASED_HASH_ROW = rowFormat((fields, from: Item) =>
+  extendRow(COLLECTION_LOCK_ROW(fields, from), {
+    kind: "leased-hash" as const,
+    leases: fields.texts(from.leases),
+  }),
+);
 
 export type ItemRow = ReturnType<
   typeof STRING_ROW | typeof CONTENT_ROW | typeof COLLECTION_LOCK_ROW | typeof LEASED_HASH_ROW

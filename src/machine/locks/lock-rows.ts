@@ -5,7 +5,7 @@
 import { assert } from "../../base/assert.ts";
 import { DATABASES, STATE_DATABASES } from "../../base/limits.ts";
 import type { Digest } from "../checks/digest.ts";
-import { COPY, rowFormat } from "../checkpoint/row-fields.ts";
+import { COPY, extendRow, rowFormat } from "../checkpoint/row-fields.ts";
 import type { RowFields } from "../checkpoint/row-fields.ts";
 import { markOf } from "../checkpoint/row-ledger.ts";
 import { ElementAnswer } from "./pops/element-answers.ts";
@@ -120,18 +120,20 @@ export const WAITER_ROW = rowFormat((fields, from: Waiter) => ({
 }));
 
 /** An asynchronous waiter from another group, whose ticket differs from its row id. */
-export const MOVED_WAITER_ROW = rowFormat((fields, from: Waiter) => ({
-  ...WAITER_ROW(fields, from),
-  kind: "moved-waiter" as const,
-  ticket: fields.varint(from.ticket),
-}));
+export const MOVED_WAITER_ROW = rowFormat((fields, from: Waiter) =>
+  extendRow(WAITER_ROW(fields, from), {
+    kind: "moved-waiter" as const,
+    ticket: fields.varint(from.ticket),
+  }),
+);
 
 /** The row for the queue entry of a client that polls with `SET NX`. */
-export const POLLING_WAITER_ROW = rowFormat((fields, from: Place) => ({
-  ...WAITER_ROW(fields, from),
-  kind: "polling-waiter" as const,
-  polling: fields.part(POLLING, from.polling),
-}));
+export const POLLING_WAITER_ROW = rowFormat((fields, from: Place) =>
+  extendRow(WAITER_ROW(fields, from), {
+    kind: "polling-waiter" as const,
+    polling: fields.part(POLLING, from.polling),
+  }),
+);
 
 const POLLING = (fields: RowFields, from: Polling): Polling => ({
   phase: fields.word(PLACE_PHASES, from.phase),

@@ -11,7 +11,7 @@ import { isError } from "../../base/reply.ts";
 import type { Digest } from "../checks/digest.ts";
 import type { StoredReply } from "../replies/reply-content.ts";
 import { digestReply, replyBytes } from "../replies/reply-content.ts";
-import { COPY, rowFormat } from "../checkpoint/row-fields.ts";
+import { COPY, extendRow, rowFormat } from "../checkpoint/row-fields.ts";
 import { markOf } from "../checkpoint/row-ledger.ts";
 import type { KeyMarks } from "./key-marks.ts";
 import type { WaitRecord } from "./wait-record.ts";
@@ -79,11 +79,11 @@ export const RECEIPT_ROW = rowFormat(
 );
 
 export const WAIT_RECEIPT_ROW = rowFormat(
-  (fields, from: Omit<ReturnType<typeof RECEIPT_ROW>, "kind"> & { readonly wait: WaitRecord }) => ({
-    ...RECEIPT_ROW(fields, from),
-    kind: "wait-receipt" as const,
-    wait: fields.part(WAIT_FIELDS, from.wait),
-  }),
+  (fields, from: Omit<ReturnType<typeof RECEIPT_ROW>, "kind"> & { readonly wait: WaitRecord }) =>
+    extendRow(RECEIPT_ROW(fields, from), {
+      kind: "wait-receipt" as const,
+      wait: fields.part(WAIT_FIELDS, from.wait),
+    }),
 );
 
 export type ReceiptRow = ReturnType<typeof RECEIPT_ROW | typeof WAIT_RECEIPT_ROW>;
@@ -94,7 +94,7 @@ export function toReceiptRow(receipt: Receipt): ReceiptRow {
   const fields = { row, user, stream, offset, stamp, kinds, marks, ranMs, replies };
   return wait === undefined
     ? RECEIPT_ROW(COPY, fields)
-    : WAIT_RECEIPT_ROW(COPY, { ...fields, wait });
+    : WAIT_RECEIPT_ROW(COPY, Object.assign(fields, { wait }));
 }
 
 /** Returns the reply, or undefined if it is too large for a receipt. */

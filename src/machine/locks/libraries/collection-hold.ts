@@ -51,15 +51,19 @@ const TEXTS_PER_HOLD = 7;
  * the key.
  */
 export function encodeHolds(holds: CollectionHolds, writtenMs: Millis): string[] {
-  return holdsInOrder(holds).flatMap((hold) => [
-    hold.owner,
-    hold.mode,
-    String(hold.tokenEpoch),
-    String(hold.tokenCounter),
-    String(hold.sinceMs - writtenMs),
-    hold.deadlineMs === 0 ? "" : String(hold.deadlineMs - writtenMs),
-    hold.client,
-  ]);
+  const texts: string[] = [];
+  for (const hold of holdsInOrder(holds)) {
+    texts.push(
+      hold.owner,
+      hold.mode,
+      String(hold.tokenEpoch),
+      String(hold.tokenCounter),
+      String(hold.sinceMs - writtenMs),
+      hold.deadlineMs === 0 ? "" : String(hold.deadlineMs - writtenMs),
+      hold.client,
+    );
+  }
+  return texts;
 }
 
 /** The inverse of {@link encodeHolds}. Returns null for invalid texts. */
