@@ -81,7 +81,7 @@ export interface StateWrite {
   readonly appliedIndex: LogIndex;
   /** The group's metadata as encoded by `wire/state-codec.ts`, including its checksum. */
   readonly meta: Uint8Array;
-  /** Must support repeated iteration, because a failed write is retried. */
+  /** A later row replaces an earlier one with the same ID. Must support repeated iteration, because a failed write is retried. */
   readonly rows: Iterable<RowWrite>;
   /** Log records of this group with `index` at or below this may be dropped; at most `appliedIndex`. */
   readonly cutThrough: LogIndex;

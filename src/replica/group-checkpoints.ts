@@ -1,14 +1,16 @@
 /** Tracks how far a group's state has moved past its last checkpoint, and encodes the next checkpoint. */
 import { assert } from "../base/assert.ts";
-import type { Millis, LogIndex } from "../base/ids.ts";
+import type { LogIndex } from "../base/ids.ts";
 import {
   CATCH_UP_ENTRIES_MAX,
-  CHECKPOINT_EARLY_MS,
   CHECKPOINT_LOG_BYTES,
+  CHECKPOINT_LOG_BYTES_PER_SLICE_ROW,
   CHECKPOINT_REMOVED_PER_ROW,
   CHECKPOINT_ROWS,
+  CHECKPOINT_SLICED_ROWS,
 } from "../base/limits.ts";
 import type { StateWrite } from "../base/ports.ts";
+import type { RowBlocks } from "../wire/row-blocks.ts";
 import { encodeGroupMeta, encodeRows } from "../wire/state-codec.ts";
 import { CatchUpWindow } from "./catch-up-window.ts";
 import type { GroupState } from "./group-state.ts";
@@ -41,8 +43,8 @@ export class GroupCheckpoints {
   readonly #storedWindow: CatchUpWindow;
   /** The log index of the last checkpoint, which may still be on its way to the disk. */
   #takenIndex: LogIndex;
-  /** The group time of the last checkpoint. */
-  #takenMs: Millis;
+  /** The rows that the next checkpoint has encoded so far, and how many changed rows it was behind after the last slice. */
+  #slices: { readonly rows: RowBlocks; readonly behind: number } | null = null;
   #logBytes = 0;
   /** The size of the entries between the durable checkpoint and the last one. */
   #unwrittenBytes = 0;
@@ -58,7 +60,6 @@ export class GroupCheckpoints {
     this.#keptEntries = options.keptEntries ?? CATCH_UP_ENTRIES_MAX;
     this.durableIndex = group.machine.appliedIndex;
     this.#takenIndex = this.durableIndex;
-    this.#takenMs = group.machine.nowMs;
     this.#window = new CatchUpWindow(this.durableIndex);
     this.#storedWindow = new CatchUpWindow(this.durableIndex);
   }
@@ -80,12 +81,13 @@ export class GroupCheckpoints {
 
   /** True if enough rows or log bytes have accumulated to justify a checkpoint. */
   get isDue(): boolean {
-    const { machine } = this.#group;
-    const removed = machine.checkpoints.removedRows();
-    const others = machine.checkpoints.dirtyRows() - removed;
+    if (this.#slices !== null) return true;
+    const { checkpoints } = this.#group.machine;
+    const sliceable = checkpoints.sliceableRows();
+    if (sliceable >= CHECKPOINT_SLICED_ROWS) return true;
+    const removed = checkpoints.removedRows();
+    const others = checkpoints.dirtyRows() - sliceable - removed;
     if (others + removed / CHECKPOINT_REMOVED_PER_ROW >= CHECKPOINT_ROWS) return true;
-    const isRecent = machine.nowMs - this.#takenMs < CHECKPOINT_EARLY_MS;
-    if (!isRecent && others >= CHECKPOINT_ROWS / 2) return true;
     return this.#logBytes >= this.#logBytesMax && this.isBehind;
   }
 
@@ -113,16 +115,34 @@ export class GroupCheckpoints {
     return null;
   }
 
-  /** Encodes the changes since the last checkpoint. The log is truncated to at most `keepBytes` of applied entries. */
+  /**
+   * Encodes a slice of the next checkpoint. Returns false, having done nothing, if the rest is small enough for
+   * {@link take}. A slice also takes as many rows as have changed since the previous one, so the checkpoint ends at any load.
+   */
+  encodeSlice(): boolean {
+    const { machine } = this.#group;
+    assert(!machine.isMidEntry, "a slice contains whole entries");
+    const changed = machine.checkpoints.sliceableRows();
+    const sliceRows = Math.ceil(this.#logBytesMax / CHECKPOINT_LOG_BYTES_PER_SLICE_ROW);
+    const behind = Math.min(changed, this.#slices?.behind ?? Infinity) - sliceRows;
+    if (behind <= 0) return false;
+    const slice = machine.checkpoints.takeSlice(changed - behind);
+    this.#slices = { rows: encodeRows(slice, [], this.#firstNewRow, this.#slices?.rows), behind };
+    this.#firstNewRow = Math.max(this.#firstNewRow, (slice.at(-1)?.row ?? 0) + 1);
+    return true;
+  }
+
+  /** Encodes the remaining changes since the last checkpoint. The log is truncated to at most `keepBytes` of applied entries. */
   take(keepBytes: number): StateWrite {
     const { id, machine, members, alone } = this.#group;
     assert(!machine.isMidEntry, "a checkpoint contains whole entries");
     const damage = this.#continueRewrite();
     const checkpoint = machine.checkpoints.take();
-    const rows = encodeRows(checkpoint.changed, checkpoint.removed, this.#firstNewRow);
+    const earlier = this.#slices?.rows;
+    const rows = encodeRows(checkpoint.changed, checkpoint.removed, this.#firstNewRow, earlier);
+    this.#slices = null;
     this.#firstNewRow = checkpoint.meta.nextRow;
     this.#takenIndex = machine.appliedIndex;
-    this.#takenMs = machine.nowMs;
     this.#unwrittenBytes += this.#logBytes;
     this.#logBytes = 0;
     const keep = alone
@@ -154,6 +174,7 @@ export class GroupCheckpoints {
 
   snapshotInstalled(index: LogIndex): void {
     this.#rewrite = null;
+    this.#slices = null;
     this.#takenIndex = index;
     this.durableIndex = index;
     this.#logBytes = 0;

@@ -31,7 +31,7 @@ export interface RowBlock {
 /** Collects rows in any order. If two rows have the same ID, the later one wins. Supports repeated iteration. */
 export class RowBlocks implements Iterable<RowWrite> {
   readonly #scratch: ByteWriter;
-  readonly #blocks: RowBlock[] = [];
+  readonly #blocks: RowBlock[];
   /** The blocks that are still in the scratch buffer, with their end offsets. */
   #unbuffered: (Omit<RowBlock, "bytes"> & { readonly end: number })[] = [];
   #first = 0;
@@ -40,8 +40,9 @@ export class RowBlocks implements Iterable<RowWrite> {
   /** The offset of the current row's bytes in the scratch buffer. */
   #start = 0;
 
-  /** `scratch` is in use until {@link finish}. */
-  constructor(scratch: ByteWriter) {
+  /** `scratch` is in use until {@link finish}. The new rows follow those of `earlier`. */
+  constructor(scratch: ByteWriter, earlier?: RowBlocks) {
+    this.#blocks = [...(earlier?.finish() ?? [])];
     this.#scratch = scratch;
     scratch.reset();
   }

@@ -114,15 +114,16 @@ function appendStateRow(row: StateRow): void {
 }
 
 /**
- * Encodes the rows of a checkpoint. Both lists must be sorted by ID, and the result is too. Rows from
- * `firstNew` on go into separate blocks, so that the storage can see that they replace no existing rows.
+ * Encodes the rows of a checkpoint. Both lists must be sorted by ID. They follow the rows of `earlier`
+ * slices. Rows from `firstNew` on go into separate blocks, so that the storage can see that they replace no existing rows.
  */
 export function encodeRows(
   changed: readonly StateRow[],
   removed: readonly number[],
   firstNew = 0,
+  earlier?: RowBlocks,
 ): RowBlocks {
-  const blocks = new RowBlocks(scratch);
+  const blocks = new RowBlocks(scratch, earlier);
   let next = 0;
   const removeBelow = (end: number): void => {
     for (; next < removed.length && (removed[next] as number) < end; next += 1) {

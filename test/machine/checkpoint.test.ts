@@ -137,6 +137,22 @@ suite("machine/checkpoint", (test) => {
     assert.match(digests[0] ?? "", /^[0-9a-f]{16}$/);
   });
 
+  test("a row that changes or ends after its slice is taken again", () => {
+    const rig = new Rig();
+    const disk = new Disk();
+    rig.apply(...["a", "b", "c", "d", "e"].map((key) => set(key, "old")));
+    const keysOf = (rows: readonly StateRow[]): string[] =>
+      rows.flatMap((row) => (row.kind === "string" ? [row.key] : []));
+
+    assert.equal(keysOf(disk.slice(rig.machine, 3)), ["a", "b", "c"]);
+    assert.is(rig.machine.checkpoints.sliceableRows(), 2);
+    rig.apply(set("a", "new"), { kind: "delete", db: 0, keys: ["b", "d"] });
+    const { changed, removed } = disk.write(rig.machine);
+
+    assert.equal([keysOf(changed), removed], [["a", "e"], [2]]);
+    assert.is(disk.restore().digest(), rig.machine.digest());
+  });
+
   test("FLUSHALL hides rows with a watermark, and checkpoints delete them in batches", () => {
     const rig = new Rig();
     const disk = new Disk();

@@ -304,11 +304,23 @@ export class Disk {
   appliedIndex = 0;
   readonly rows = new Map<number, StateRow>();
 
+  /** The slices of each machine's next checkpoint. */
+  readonly #slices = new WeakMap<Machine, StateRow[]>();
+
+  /** Takes a slice, which reaches the disk with the machine's next {@link write}. */
+  slice(machine: Machine, rowsMax: number): readonly StateRow[] {
+    const slice = machine.checkpoints.takeSlice(rowsMax);
+    this.#slices.set(machine, [...(this.#slices.get(machine) ?? []), ...slice]);
+    return slice;
+  }
+
   /** Writes a checkpoint of the machine. */
   write(machine: Machine, leftoversMax?: number): Checkpoint {
     const checkpoint = machine.checkpoints.take(leftoversMax);
     this.meta = checkpoint.meta;
     this.appliedIndex = machine.appliedIndex;
+    for (const row of this.#slices.get(machine) ?? []) this.rows.set(row.row, row);
+    this.#slices.delete(machine);
     for (const row of checkpoint.changed) this.rows.set(row.row, row);
     for (const row of checkpoint.removed) {
       if (!this.rows.delete(row)) throw new Error(`row ${row} was removed but never written`);

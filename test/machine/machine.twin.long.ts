@@ -75,6 +75,7 @@ class Run {
       this.#operations.wallMs = this.#wallMs;
       this.#apply(step + 1);
       this.#read();
+      if (step % 3 === 0) this.#disk.slice(this.#machine, 1 + (step % 4));
       if (this.#prng.chance(1, 10)) this.#checkpoint();
       if (this.#prng.chance(1, 30)) this.#restore();
     }
@@ -140,7 +141,8 @@ class Run {
 
   /** Writes all pending rows, and checks that the disk then has only live rows. */
   #drain(): void {
-    while (this.#machine.checkpoints.dirtyRows() > 0) this.#disk.write(this.#machine);
+    do this.#disk.write(this.#machine);
+    while (this.#machine.checkpoints.dirtyRows() > 0);
     this.#same(this.#disk.sorted(), this.#twin.rows(), "rows on disk in the end");
   }
 

@@ -2,9 +2,10 @@
 import * as assert from "uvu/assert";
 import { present } from "../../src/base/assert.ts";
 import {
-  CHECKPOINT_EARLY_MS,
+  CHECKPOINT_LOG_BYTES,
   CHECKPOINT_REMOVED_PER_ROW,
   CHECKPOINT_ROWS,
+  CHECKPOINT_SLICED_ROWS,
   EVALUATED_SCRIPTS_MAX,
   EXPIRY_INTERVAL_MS,
   STORAGE_PATIENCE_MS,
@@ -13,8 +14,9 @@ import {
 import { isError, OK } from "../../src/base/reply.ts";
 import type { EvalOperation } from "../../src/machine/operation.ts";
 import { decodeEntry } from "../../src/wire/entry-codec.ts";
+import { decodeGroupMeta, decodeStateRow } from "../../src/wire/state-codec.ts";
 import { suite } from "../support/suite.ts";
-import { Answer, get, setNx, World } from "./world.ts";
+import { Answer, get, newMachine, setNx, World } from "./world.ts";
 
 const SHA = "a".repeat(40);
 
@@ -341,11 +343,19 @@ suite("replica/time", (test) => {
 });
 
 suite("replica/checkpoints", (test) => {
+  /** Writes keys whose entry makes a checkpoint due. They need several slices. */
+  const fillLog = (world: World): number => {
+    const keys = 4_000;
+    const value = "v".repeat(CHECKPOINT_LOG_BYTES / keys);
+    for (let index = 0; index < keys; index += 1) world.write(0, setNx(`k${index}`, value));
+    return keys;
+  };
+
   test("a checkpoint names exactly the entries whose effects it holds, and cuts the log there", () => {
     const world = World.ready();
-    for (let index = 0; index < CHECKPOINT_ROWS; index += 1)
-      world.write(0, setNx(`k${index}`, "v"));
+    const keys = fillLog(world);
     world.finishDisk();
+    const { appliedIndex } = present(world.core.replica.groups[0], "there is a group").machine;
     world.write(0, setNx("later", "v"));
     world.finishDisk();
 
@@ -353,12 +363,12 @@ suite("replica/checkpoints", (test) => {
     const [state] = states;
 
     assert.is(states.length, 1);
-    assert.is([...(state?.rows ?? [])].length, CHECKPOINT_ROWS);
+    assert.is([...(state?.rows ?? [])].length, keys);
     assert.is(state?.cutThrough, state?.appliedIndex);
-    assert.is(state?.appliedIndex, 1);
+    assert.is(state?.appliedIndex, appliedIndex);
   });
 
-  test("if the last checkpoint is old, half the usual number of changed rows triggers the next one", () => {
+  test("held locks cause no checkpoint while the log is short, unless they are very many", () => {
     const world = World.ready();
     let keys = 0;
     const checkpointsAfter = (rows: number): number => {
@@ -366,14 +376,42 @@ suite("replica/checkpoints", (test) => {
       world.finishDisk();
       return world.storage.checkpoints.length;
     };
-    assert.is(checkpointsAfter(CHECKPOINT_ROWS), 1);
-    assert.is(checkpointsAfter(CHECKPOINT_ROWS - 1), 1);
-    assert.is(checkpointsAfter(1), 2);
+    assert.is(checkpointsAfter(CHECKPOINT_SLICED_ROWS - 1), 0);
+    assert.is(checkpointsAfter(1), 1);
+  });
 
-    world.scheduler.pass(CHECKPOINT_EARLY_MS);
+  test("entries are applied between the slices of a checkpoint, which contains them", () => {
+    const world = World.ready({ groups: 1 });
+    const { machine } = present(world.core.replica.groups[0], "there is a group");
+    const keys = fillLog(world);
+    const runCycle = (): void => {
+      world.scheduler.step();
+      if (world.storage.inFlight !== null) world.storage.succeed();
+    };
+    while (machine.inspect.counts(0).keys < keys) runCycle();
+    const dueIndex = machine.appliedIndex;
 
-    assert.is(checkpointsAfter(CHECKPOINT_ROWS / 2 - 1), 2);
-    assert.is(checkpointsAfter(1), 3);
+    // The first slice has these keys. The load never pauses, and changes more rows than a slice has.
+    world.write(0, { ...setNx("k0", "changed"), when: "always" });
+    world.write(0, { kind: "delete", db: 0, keys: ["k1"] });
+    for (let cycle = 0; world.storage.checkpointInFlight === null; cycle += 1) {
+      assert.ok(cycle < 10, "the checkpoint ends");
+      for (let key = 0; key < 3_000; key += 1) world.write(0, setNx(`${cycle} ${key}`, "v"));
+      runCycle();
+    }
+
+    const { appliedIndex, meta, rows } = world.storage.checkpointInFlight;
+    assert.ok(appliedIndex > dueIndex);
+    const stored = new Map([...rows].map(({ row, bytes }) => [row, bytes]));
+    assert.ok([...rows].length >= stored.size + 2, "two rows were taken twice");
+    const restored = newMachine();
+    restored.checkpoints.restoreMeta(present(decodeGroupMeta(meta), "it is intact").machine);
+    for (const [, bytes] of [...stored].sort(([a], [b]) => a - b)) {
+      if (bytes !== null)
+        restored.checkpoints.restoreRow(present(decodeStateRow(bytes), "it is intact"));
+    }
+    assert.is(restored.checkpoints.finishRestore(appliedIndex), null);
+    assert.is(restored.digest(), machine.digest());
   });
 
   test("triggering a checkpoint takes more removed rows than changed rows", () => {
@@ -381,7 +419,7 @@ suite("replica/checkpoints", (test) => {
     const most = CHECKPOINT_REMOVED_PER_ROW * CHECKPOINT_ROWS;
     for (let index = 0; index < most; index += 1) world.write(0, setNx(`k${index}`, "v"));
     world.finishDisk();
-    world.scheduler.pass(3_000);
+    world.core.replica.wantCheckpoint(0);
     world.finishDisk();
     const before = world.storage.checkpoints.length;
     const remove = (from: number, to: number): void => {
@@ -533,11 +571,11 @@ suite("replica/checkpoints", (test) => {
 
   test("commits and answers go on while a checkpoint is on its way to the disk", () => {
     const world = World.ready();
-    for (let index = 0; index < CHECKPOINT_ROWS; index += 1) {
-      world.write(0, setNx(`k${index}`, "v"));
-    }
+    world.write(0, setNx("first", "v"));
     world.scheduler.settle();
     world.storage.succeed();
+    world.scheduler.settle();
+    world.core.replica.wantCheckpoint(0);
     world.scheduler.settle();
     assert.is(world.storage.checkpointInFlight?.appliedIndex, 1);
 

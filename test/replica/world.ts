@@ -80,11 +80,14 @@ export class ManualScheduler implements Scheduler {
 
   /** Runs deferred tasks until there are none. */
   settle(): void {
-    while (this.#deferred.length > 0) {
-      const tasks = this.#deferred;
-      this.#deferred = [];
-      for (const task of tasks) task();
-    }
+    while (this.#deferred.length > 0) this.step();
+  }
+
+  /** Runs the tasks that are deferred now, as one turn of the event loop does. */
+  step(): void {
+    const tasks = this.#deferred;
+    this.#deferred = [];
+    for (const task of tasks) task();
   }
 
   /** Lets time pass, running the timers that come due, in order. */

@@ -938,6 +938,13 @@ export const MUTANTS: readonly Mutant[] = [
     known: "mutant-2",
   },
   {
+    title: "a checkpoint loses the rows of its slices",
+    file: "replica/group-checkpoints.ts",
+    find: "const earlier = this.#slices?.rows;",
+    replace: "const earlier = undefined;",
+    flags: ["--faults=crash"],
+  },
+  {
     title: "a snapshot comes without its members",
     file: "replica/group-checkpoints.ts",
     find: "meta: encodeGroupMeta({ machine: checkpoint.meta, members }),",

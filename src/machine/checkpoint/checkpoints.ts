@@ -9,6 +9,8 @@ import type { MachineState } from "../machine-state.ts";
 import type { Checkpoint, MachineMeta, StateRow } from "./state.ts";
 import { touchAllRows } from "./touch-rows.ts";
 
+const byRow = (a: StateRow, b: StateRow): number => a.row - b.row;
+
 export class Checkpoints {
   readonly #state: MachineState;
   /** The restore in progress, or null. */
@@ -26,17 +28,21 @@ export class Checkpoints {
   dirtyRows(): number {
     const { keyspace, scripts, replyWindows, rows } = this.#state;
     return (
-      keyspace.checkpoint.dirtySize +
-      keyspace.locks.ledger.dirtySize +
+      this.sliceableRows() +
       scripts.dirtySize +
       keyspace.documents.dirtySize +
       keyspace.history.chunks.dirtySize +
       replyWindows.dirtySize +
-      keyspace.receipts.dirtySize +
       keyspace.missingKeys.deletions.dirtySize +
       rows.removedSize +
       Math.min(keyspace.checkpoint.leftoversSize, CHECKPOINT_LEFTOVERS_MAX)
     );
+  }
+
+  /** Returns the part of {@link dirtyRows} that {@link takeSlice} can take. */
+  sliceableRows(): number {
+    const { checkpoint, locks, receipts } = this.#state.keyspace;
+    return checkpoint.dirtySize + locks.ledger.dirtySize + receipts.dirtySize;
   }
 
   /** Returns the number of rows that the next checkpoint would delete, excluding those of flushed databases. */
@@ -45,27 +51,29 @@ export class Checkpoints {
   }
 
   /**
+   * Returns about `rowsMax` changed rows ahead of {@link take}, ordered by row id. Entries may be applied before the next
+   * call: a row that they change or delete is returned again. Slices alone are the state of no log index, so the caller
+   * must store them atomically with the next result of `take`, and let later rows replace earlier ones.
+   */
+  takeSlice(rowsMax: number): StateRow[] {
+    return this.#takeSliceable(rowsMax).sort(byRow);
+  }
+
+  /**
    * Returns the changes since the last checkpoint, ordered by row id. The caller must store them atomically. At most
    * `leftoversMax` rows of flushed databases are deleted; later checkpoints delete the rest.
    */
   take(leftoversMax: number = CHECKPOINT_LEFTOVERS_MAX): Checkpoint {
-    assert(this.#restore === null, "a restore must be finished first");
     const { keyspace, scripts, replyWindows, rows } = this.#state;
-    const changed: StateRow[] = keyspace.checkpoint.takeChanged(leftoversMax);
+    const changed = this.#takeSliceable(Infinity);
+    keyspace.checkpoint.takeLeftovers(leftoversMax);
     for (const script of scripts.takeChanged()) changed.push(script);
     for (const document of keyspace.documents.takeChanged()) changed.push(document);
     for (const chunk of keyspace.history.chunks.takeChanged()) changed.push(chunk);
     for (const window of replyWindows.takeChanged()) changed.push(window);
-    for (const receipt of keyspace.receipts.takeChanged()) changed.push(receipt);
     for (const chunk of keyspace.missingKeys.deletions.takeChanged()) changed.push(chunk);
-    for (const record of keyspace.locks.ledger.takeDirty()) {
-      const mark = markOfRecord(record);
-      rows.store(record.storedMark, mark);
-      record.storedMark = mark;
-      changed.push(toRecordRow(record));
-    }
     const removed = rows.takeRemoved();
-    changed.sort((a, b) => a.row - b.row);
+    changed.sort(byRow);
     removed.sort((a, b) => a - b);
     return { meta: this.#meta(), changed, removed };
   }
@@ -157,6 +165,23 @@ export class Checkpoints {
     }
     if (rows.storedDigest !== meta.storedDigest) return "some rows are not those that were written";
     return locks.finish();
+  }
+
+  #takeSliceable(rowsMax: number): StateRow[] {
+    assert(this.#restore === null, "a restore must be finished first");
+    const { keyspace, rows } = this.#state;
+    const keptRows = this.sliceableRows() - rowsMax;
+    const left = (): number => this.sliceableRows() - keptRows;
+    const changed: StateRow[] = keyspace.checkpoint.takeChanged(left());
+    for (const record of keyspace.locks.ledger.takeDirty(left())) {
+      const mark = markOfRecord(record);
+      rows.store(record.storedMark, mark);
+      record.storedMark = mark;
+      changed.push(toRecordRow(record));
+    }
+    // Receipts come last, because they end soonest.
+    for (const receipt of keyspace.receipts.takeChanged(left())) changed.push(receipt);
+    return changed;
   }
 
   #meta(): MachineMeta {

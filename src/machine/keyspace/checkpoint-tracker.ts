@@ -45,12 +45,14 @@ export class CheckpointTracker {
     return this.#storage.leftovers.size;
   }
 
-  /** Returns the rows changed since the last checkpoint, and marks up to `leftoversMax` flushed rows for deletion. */
-  takeChanged(leftoversMax: number): (ItemRow | HolderRow)[] {
+  /** Returns about `rowsMax` of the changed rows, and marks them clean. */
+  takeChanged(rowsMax: number): (ItemRow | HolderRow)[] {
     assert(this.#host.undo.journal === null, "checkpoints are taken between entries");
     const changed: (ItemRow | HolderRow)[] = [];
+    let left = rowsMax;
     for (const database of this.#storage.databases.inUse) {
-      for (const dirty of database.takeDirty()) {
+      const before = database.dirtySize;
+      for (const dirty of database.takeDirty(left)) {
         if (dirty instanceof Item) {
           const mark = markOf(dirty);
           this.#storage.rows.store(dirty.storedMark, mark);
@@ -63,9 +65,14 @@ export class CheckpointTracker {
           changed.push(HOLDER_ROW(COPY, dirty));
         }
       }
+      left -= before - database.dirtySize;
     }
-    this.#storage.leftovers.take(leftoversMax, this.#storage.rows);
     return changed;
+  }
+
+  /** Marks up to `leftoversMax` rows of flushed databases for deletion. */
+  takeLeftovers(leftoversMax: number): void {
+    this.#storage.leftovers.take(leftoversMax, this.#storage.rows);
   }
 
   restoreMeta(meta: MachineMeta): void {

@@ -33,8 +33,10 @@ export class Database {
   readonly rows = new KeyedRows<Item>();
   readonly leasedHashes = new LeasedHashes();
   readonly clients = new ClientTable(this);
-  /** The rows that have changed since the last checkpoint, in no particular order. */
+  /** The rows that have changed since the last checkpoint, mostly oldest first. */
   #dirty: Dirty[] = [];
+  /** The rows before this index have been taken for a slice of a checkpoint. */
+  #dirtyStart = 0;
   /** The total size of the changed collections, each measured at its first change. */
   #dirtyBytes = 0;
   readonly #longLists = new Set<Item>();
@@ -76,7 +78,7 @@ export class Database {
 
   /** The number of changed rows. A large collection counts as several rows. */
   get dirtySize(): number {
-    const { length } = this.#dirty;
+    const length = this.#dirty.length - this.#dirtyStart;
     return length === 0 ? 0 : length + Math.floor(this.#dirtyBytes / CHECKPOINT_ROW_BYTES);
   }
 
@@ -209,12 +211,24 @@ export class Database {
     item.dirtyIndex = CLEAN;
   }
 
-  /** Returns the changed rows and marks them as clean. */
-  takeDirty(): readonly Dirty[] {
-    const taken = this.#dirty;
-    this.#dirty = [];
-    this.#dirtyBytes = 0;
-    for (const item of taken) item.dirtyIndex = CLEAN;
+  /** Returns the first changed rows and marks them as clean. `rowsMax` counts like {@link dirtySize}. */
+  takeDirty(rowsMax: number): readonly Dirty[] {
+    const taken: Dirty[] = [];
+    let bytes = 0;
+    while (taken.length + bytes / CHECKPOINT_ROW_BYTES < rowsMax) {
+      const item = this.#dirty[this.#dirtyStart + taken.length];
+      if (item === undefined) break;
+      item.dirtyIndex = CLEAN;
+      if (item.content) bytes += Math.min(item.content.bytes, VALUE_BYTES_MAX);
+      taken.push(item);
+    }
+    this.#dirtyStart += taken.length;
+    this.#dirtyBytes = Math.max(0, this.#dirtyBytes - bytes);
+    if (this.#dirtyStart === this.#dirty.length) {
+      this.#dirty = [];
+      this.#dirtyStart = 0;
+      this.#dirtyBytes = 0;
+    }
     return taken;
   }
 

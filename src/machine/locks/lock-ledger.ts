@@ -16,7 +16,7 @@ export class LockLedger {
   readonly #host: KeyspacePort;
   readonly heap = new Heap<LockRecord>(endsBefore);
   /** The records that changed since the last checkpoint. Holders are tracked by their database instead. */
-  #dirty: LockRecord[] = [];
+  readonly #dirty: LockRecord[] = [];
   #bytes = 0;
 
   constructor(rows: RowLedger, host: KeyspacePort) {
@@ -88,10 +88,9 @@ export class LockLedger {
     if (record.storedMark !== NOT_STORED) this.#rows.remove(record.row, record.storedMark);
   }
 
-  /** Returns the changed records and marks them clean. */
-  takeDirty(): readonly LockRecord[] {
-    const taken = this.#dirty;
-    this.#dirty = [];
+  /** Returns up to `rowsMax` changed records, and marks them clean. */
+  takeDirty(rowsMax: number): readonly LockRecord[] {
+    const taken = this.#dirty.splice(Math.max(0, this.#dirty.length - rowsMax));
     for (const record of taken) record.dirtyIndex = CLEAN;
     return taken;
   }

@@ -186,15 +186,16 @@ export class ReceiptTable {
     this.#dirtySize = this.all.size;
   }
 
-  /** Returns the changed rows and marks them clean. */
-  takeChanged(): ReceiptRow[] {
+  /** Returns up to `rowsMax` changed rows, and marks them clean. */
+  takeChanged(rowsMax: number): ReceiptRow[] {
     const changed: ReceiptRow[] = [];
     this.all.visitAfter(this.#cleanThrough, (receipt) => {
+      if (changed.length >= rowsMax) return false;
       this.#markStored(receipt);
       changed.push(toReceiptRow(receipt));
       return true;
     });
-    this.#dirtySize = 0;
+    this.#dirtySize -= changed.length;
     return changed;
   }
 

@@ -90,6 +90,7 @@ function check(seed: number): void {
     }
     const call = outcomes.find(({ reply }) => isCall(reply));
     called = attempts.find(({ session }) => session === call?.session);
+    if (step % 3 === 0) disk.slice(rig.machine, 2);
     if (step % 20 !== 0) continue;
     disk.write(rig.machine);
     const restored = disk.restore(rig.options);
