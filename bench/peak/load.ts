@@ -4,6 +4,7 @@ import { until } from "../../test/support/until.ts";
 import { Connection } from "./connection.ts";
 import { LOCKS, type Lock, type LockName } from "./locks.ts";
 
+const OPENING_MAX = 100;
 const DRAIN_LIMIT_MS = 180_000;
 
 export interface Demand {
@@ -53,12 +54,16 @@ export class PeakLoad {
     this.#timer = setInterval(() => this.#tick(), tickMs);
   }
 
-  /** Opens the connections one after the other, so that no listener's backlog overflows. */
+  /** Opens a few connections at a time, so that no listener's backlog overflows. */
   async open(): Promise<void> {
-    for (const [index, connection] of this.connections.entries()) {
-      const reply = await new Promise<string>((resolve) => connection.send("PING\r\n", resolve));
-      if (reply !== "+PONG") throw new Error(`connection ${index + 1}: ${reply}`);
-    }
+    const unopened = this.connections.entries();
+    const openRest = async (): Promise<void> => {
+      for (const [index, connection] of unopened) {
+        const reply = await new Promise<string>((resolve) => connection.send("PING\r\n", resolve));
+        if (reply !== "+PONG") throw new Error(`connection ${index + 1}: ${reply}`);
+      }
+    };
+    await Promise.all(Array.from({ length: OPENING_MAX }, openRest));
   }
 
   offer(demand: Demand): void {
