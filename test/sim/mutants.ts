@@ -943,6 +943,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "const earlier = this.#slices?.rows;",
     replace: "const earlier = undefined;",
     flags: ["--faults=crash"],
+    known: "mutant-1",
   },
   {
     title: "a snapshot comes without its members",
