@@ -20,6 +20,7 @@ import { costTable, measureCost } from "./cost/cost.ts";
 import { deployedCostTable } from "./cost/deployed-results.ts";
 import { measureDeployedCost } from "./cost/deployed.ts";
 import { measureHeldCost } from "./cost/held.ts";
+import { measureListing } from "./cost/listing.ts";
 import { COST_PARTS } from "./cost/parts.ts";
 import { measureDeployments } from "./deployments/deployments.ts";
 import { deploymentsText } from "./deployments/results.ts";
@@ -125,6 +126,7 @@ async function run(options: BenchOptions): Promise<void> {
     cost: null,
     deployedCost: null,
     heldCost: null,
+    listing: null,
     agent: null,
     moves: null,
     backup: null,
@@ -190,6 +192,10 @@ async function runSection(
       if (costParts.includes("held")) {
         report.heldCost = await measureHeldCost({ ...options, directory, progress });
         show("CPU time per pair with held locks", deployedCostTable(report.heldCost));
+      }
+      if (costParts.includes("listing")) {
+        report.listing = await measureListing({ ...options, directory, progress });
+        console.log(`## CPU time per listed lock\n\n${loadTable(report.listing)}\n`);
       }
       break;
     }
@@ -334,7 +340,10 @@ function programsFor({ sections, costParts = COST_PARTS }: BenchOptions): Progra
     history: ["initdb"],
     profile: ["redis-benchmark"],
     fairness: ["redis-server"],
-    cost: costParts.includes("deployed") ? ["go", "cc"] : [],
+    cost: [
+      ...(costParts.includes("deployed") ? (["go", "cc"] as const) : []),
+      ...(costParts.includes("listing") ? (["redis-server"] as const) : []),
+    ],
     deployments: ["go", "cc"],
     "follower-reads": ["go", "cc"],
     "follower-writes": ["go", "cc"],

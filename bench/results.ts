@@ -35,6 +35,7 @@ export interface Report {
   cost: readonly CostRow[] | null;
   deployedCost: readonly DeployedCost[] | null;
   heldCost: readonly DeployedCost[] | null;
+  listing: readonly LoadRow[] | null;
   agent: readonly LoadRow[] | null;
   moves: readonly LoadRow[] | null;
   backup: readonly LoadRow[] | null;

@@ -24,7 +24,7 @@
  */
 import { assert, present, unreachable } from "../base/assert.ts";
 import { cText } from "../base/encoding/bytes.ts";
-import type { Reply } from "../base/reply.ts";
+import type { MapReply, Reply } from "../base/reply.ts";
 import { OK } from "../base/reply.ts";
 import { formatDouble } from "./double.ts";
 import type { LatinBuffer } from "./latin-buffer.ts";
@@ -137,7 +137,7 @@ export class ReplyWriter {
         }
         if (protocol === 2) this.#header(STAR, reply.entries.length * 2);
         else this.#header(0x25, reply.entries.length);
-        this.#open.push({ items: reply.entries.flat(1), next: 0 });
+        this.#open.push({ items: flatten(reply.entries), next: 0 });
         return;
       case "set":
         this.#aggregate(protocol === 2 ? STAR : 0x7e, reply.items, protocol);
@@ -290,6 +290,17 @@ export function encodeReply(reply: Reply, protocol: Protocol): Buffer {
   const writer = new ReplyWriter();
   writer.write(reply, protocol);
   return writer.take();
+}
+
+/** `Array.prototype.flat` takes twenty times as long. */
+function flatten(entries: MapReply["entries"]): Reply[] {
+  const items = new Array<Reply>(2 * entries.length);
+  let at = 0;
+  for (const entry of entries) {
+    items[at++] = entry[0];
+    items[at++] = entry[1];
+  }
+  return items;
 }
 
 /** `Array.isArray` that narrows a readonly array too. */

@@ -11,43 +11,48 @@ const ITEM_BYTES = 16;
 export function replyBytes(reply: Reply, bytesMax: number): number {
   if (typeof reply === "string") return reply.length + ITEM_BYTES;
   if (typeof reply !== "object" || reply === null) return ITEM_BYTES;
-  let bytes = 0;
-  const open: (readonly Reply[])[] = [[reply]];
-  for (let items = open.pop(); items !== undefined; items = open.pop()) {
-    for (let index = 0; index < items.length; index += 1) {
-      const item = items[index] ?? null;
-      bytes += ITEM_BYTES;
-      if (typeof item === "string") bytes += item.length;
-      else if (typeof item === "object" && item !== null) bytes += openReply(item, open);
-      if (bytes > bytesMax) return bytes;
-    }
+  let bytes = ITEM_BYTES;
+  const open = [reply];
+  for (let next = open.pop(); next !== undefined && bytes <= bytesMax; next = open.pop()) {
+    bytes += contentBytes(next, open);
   }
   return bytes;
 }
 
-/** Pushes an aggregate's items onto `open`. For other replies, returns the length of their text. */
-function openReply(reply: Reply & object, open: (readonly Reply[])[]): number {
-  if (isArray(reply)) {
-    open.push(reply);
-    return 0;
-  }
+/** Returns the size of a reply without its own overhead, and without the contents of the items that it adds to `open`. */
+function contentBytes(reply: Reply & object, open: (Reply & object)[]): number {
+  if (isArray(reply)) return itemsBytes(reply, open);
   switch (reply.kind) {
     case "status":
     case "error":
     case "verbatim":
       return reply.text.length;
-    case "map":
-      for (const entry of reply.entries) open.push(entry);
-      return 0;
+    case "map": {
+      let bytes = 0;
+      for (const entry of reply.entries)
+        bytes += itemBytes(entry[0], open) + itemBytes(entry[1], open);
+      return bytes;
+    }
     case "set":
     case "push":
-      open.push(reply.items);
-      return 0;
+      return itemsBytes(reply.items, open);
     case "nil-array":
     case "double":
     case "boolean":
       return 0;
   }
+}
+
+function itemsBytes(items: readonly Reply[], open: (Reply & object)[]): number {
+  let bytes = 0;
+  for (const item of items) bytes += itemBytes(item, open);
+  return bytes;
+}
+
+function itemBytes(item: Reply, open: (Reply & object)[]): number {
+  if (typeof item === "string") return ITEM_BYTES + item.length;
+  if (typeof item === "object" && item !== null) open.push(item);
+  return ITEM_BYTES;
 }
 
 /** `Array.isArray` that narrows a readonly array too. */

@@ -133,6 +133,18 @@ suite(
       });
     });
 
+    test("the cost of listing locks is compared with that on Redis", async () => {
+      await withTemporaryDirectory(async (directory) => {
+        const found = rows(
+          await output(["cost", "--part", "listing", "--short", "--dir", directory]),
+        );
+        assert.match(
+          found.find(([name]) => name === "Paxlock relative to Redis")?.[1] ?? "",
+          /^\d/,
+        );
+      });
+    });
+
     test("memory and restart are measured on a node that keeps its locks", async () => {
       await withTemporaryDirectory(async (directory) => {
         const found = rows(await output(["memory", "--short", "--dir", directory]));

@@ -33,9 +33,12 @@ export function encodeClient({ address, name, user }: ClientDescription): Client
 }
 
 export function describeClient(identity: ClientIdentity): ClientDescription {
-  const [address = "", name, ...user] = identity.split(" ");
-  if (name === undefined) return { address, name: "", user: "" };
-  return { address, name, user: user.length === 0 ? IMPLIED_USER : user.join(" ") };
+  const first = identity.indexOf(" ");
+  if (first < 0) return { address: identity, name: "", user: "" };
+  const address = identity.slice(0, first);
+  const second = identity.indexOf(" ", first + 1);
+  if (second < 0) return { address, name: identity.slice(first + 1), user: IMPLIED_USER };
+  return { address, name: identity.slice(first + 1, second), user: identity.slice(second + 1) };
 }
 
 function shortened(name: string): string {
