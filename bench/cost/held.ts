@@ -16,7 +16,13 @@ import { summarizeCosts, type CostSample, type DeployedCost } from "./deployed-r
  * The loop is closed, because a node with time to spare spends it on smaller batches. At a fixed rate, the CPU time
  * would hardly depend on the cost of a request.
  */
-const FULL = { connections: 5_000, outstanding: 500, holdMs: 2_000, forMs: 4_000, warmUpMs: 8_000 };
+const FULL = {
+  connections: 5_000,
+  outstanding: 500,
+  holdMs: 2_000,
+  forMs: 4_000,
+  warmUpMs: 12_000,
+};
 const SHORT = { connections: 30, outstanding: 10, holdMs: 20, forMs: 500, warmUpMs: 0 };
 
 interface Side {

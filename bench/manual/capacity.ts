@@ -36,7 +36,11 @@ function byCase(rows: readonly Row[] | null, names: RegExp): [string, string, st
 
 export const CAPACITY: Tables<Report> = {
   "deployed-cost": ({ deployedCost }) => deployedCostTable(deployedCost ?? []),
-  "held-cost": ({ heldCost }) => deployedCostTable(heldCost ?? []),
+  "held-cost": ({ heldCost }) => ({
+    ...deployedCostTable(heldCost ?? []),
+    caption:
+      "In the next table, 5,000 connections of the deployed system hold each lock for two seconds. Its Lua lock is a short reentrant one.",
+  }),
   "follower-reads": ({ followerReads }) => followersTable(followerReads ?? []),
   "follower-writes": ({ followerWrites }) => followersTable(followerWrites ?? []),
   pauses: ({ agent }) => listed(agent, /^longest pause/),
