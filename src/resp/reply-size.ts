@@ -14,14 +14,14 @@ export function replyBytes(reply: Reply, bytesMax: number): number {
   let bytes = ITEM_BYTES;
   const open = [reply];
   for (let next = open.pop(); next !== undefined && bytes <= bytesMax; next = open.pop()) {
-    bytes += contentBytes(next, open);
+    bytes += contentBytes(next, open, bytesMax - bytes);
   }
   return bytes;
 }
 
 /** Returns the size of a reply without its own overhead, and without the contents of the items that it adds to `open`. */
-function contentBytes(reply: Reply & object, open: (Reply & object)[]): number {
-  if (isArray(reply)) return itemsBytes(reply, open);
+function contentBytes(reply: Reply & object, open: (Reply & object)[], bytesMax: number): number {
+  if (isArray(reply)) return itemsBytes(reply, open, bytesMax);
   switch (reply.kind) {
     case "status":
     case "error":
@@ -29,13 +29,15 @@ function contentBytes(reply: Reply & object, open: (Reply & object)[]): number {
       return reply.text.length;
     case "map": {
       let bytes = 0;
-      for (const entry of reply.entries)
+      for (const entry of reply.entries) {
         bytes += itemBytes(entry[0], open) + itemBytes(entry[1], open);
+        if (bytes > bytesMax) break;
+      }
       return bytes;
     }
     case "set":
     case "push":
-      return itemsBytes(reply.items, open);
+      return itemsBytes(reply.items, open, bytesMax);
     case "nil-array":
     case "double":
     case "boolean":
@@ -43,9 +45,12 @@ function contentBytes(reply: Reply & object, open: (Reply & object)[]): number {
   }
 }
 
-function itemsBytes(items: readonly Reply[], open: (Reply & object)[]): number {
+function itemsBytes(items: readonly Reply[], open: (Reply & object)[], bytesMax: number): number {
   let bytes = 0;
-  for (const item of items) bytes += itemBytes(item, open);
+  for (const item of items) {
+    bytes += itemBytes(item, open);
+    if (bytes > bytesMax) break;
+  }
   return bytes;
 }
 
