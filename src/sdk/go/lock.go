@@ -105,7 +105,7 @@ func (l *Lock) keep(ctx context.Context, maxHold time.Duration) bool {
 	}
 	l.work, l.stopWork = context.WithCancelCause(ctx)
 	l.holdUntil = time.Now().Add(min(maxHold, forever))
-	l.timer = time.AfterFunc(min(listenDelay, maxHold, l.remaining()), l.tick)
+	l.timer = afterFunc(min(listenDelay, maxHold, l.remaining()), l.tick)
 	return true
 }
 

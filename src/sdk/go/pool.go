@@ -76,11 +76,12 @@ func (p *pool) clear() {
 }
 
 // call sends the commands as one pipeline, and returns their replies or the first error, which may be redis.Nil.
-// It leaves reserve idle connections for renewals and releases. It gives up at most stepTime after ctx is done.
-func (c *Client) call(ctx context.Context, node *pool, reserve int, commands ...[]any) ([]any, error) {
+// It leaves reserve idle connections for renewals and releases. Once ctx is done, it gives up when alive is done too,
+// or at most stepTime later.
+func (c *Client) call(ctx, alive context.Context, node *pool, reserve int, commands ...[]any) ([]any, error) {
 	connection, idle := node.take(reserve)
 	if idle < reserve { // Open the reserve first, because there may be room for only one more connection.
-		if _, err := c.call(ctx, node, 0, []any{"LOCK.SESSION"}); err != nil {
+		if _, err := c.call(ctx, alive, node, 0, []any{"LOCK.SESSION"}); err != nil {
 			return nil, err
 		}
 		connection, _ = node.take(reserve)
@@ -89,7 +90,7 @@ func (c *Client) call(ctx context.Context, node *pool, reserve int, commands ...
 	if isNew {
 		connection = redis.NewClient(node.options)
 	}
-	running, abort := context.WithCancel(context.Background())
+	running, abort := context.WithCancel(alive)
 	defer abort()
 	var isSettled atomic.Bool
 	defer context.AfterFunc(ctx, func() {

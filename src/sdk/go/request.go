@@ -13,11 +13,12 @@ import (
 )
 
 const (
-	requestTime     = 10 * time.Second // Added to the wait. Outlasts a failover or a slow name lookup.
-	silenceTime     = 2 * time.Second  // A node that does not reply for this long counts as failed.
-	warningInterval = 10 * time.Second // The retries of one request in between are logged at the debug level.
-	longestWait     = 24 * time.Hour   // A longer wait takes several requests.
-	listed          = 10               // With many waiters, longer lists of the queue would be expensive.
+	inlineTime      = 50 * time.Millisecond // How long a request may ignore its context.
+	requestTime     = 10 * time.Second      // Added to the wait. Outlasts a failover or a slow name lookup.
+	silenceTime     = 2 * time.Second       // A node that does not reply for this long counts as failed.
+	warningInterval = 10 * time.Second      // The retries of one request in between are logged at the debug level.
+	longestWait     = 24 * time.Hour        // A longer wait takes several requests.
+	listed          = 10                    // With many waiters, longer lists of the queue would be expensive.
 )
 
 // requester sends the requests of one acquisition or observer. With an id, it numbers every attempt.
@@ -43,53 +44,122 @@ type reply struct {
 	node, attempt int
 }
 
-// send returns the first reply to any attempt, unless ctx is done or the limit passes before. Only a release outlasts
-// Close. An attempt that fails or is silent starts another at the next node. A silent one may still succeed.
-func (s *requester) send(ctx context.Context, req request) reply {
-	c, name := s.client, req.commands[0][0]
-	open := c.open
-	if name == "LOCK.RELEASE" {
-		open = context.Background()
+// attempt is one transmission of a request. It has a slot until it is replaced.
+type attempt struct {
+	reply    reply
+	commands [][]any
+	wait     time.Duration
+	slot     chan struct{}
+	latest   context.Context
+	cancel   context.CancelFunc
+}
+
+func (s *requester) newAttempt(req request, slot chan struct{}, count, node int) *attempt {
+	a := &attempt{reply: reply{sent: time.Now(), node: node, attempt: count}, slot: slot}
+	a.wait = min(time.Until(req.waitUntil), longestWait)
+	a.commands = s.numbered(req.commands, a.wait)
+	a.latest, a.cancel = context.WithCancel(context.Background())
+	return a
+}
+
+func (a *attempt) replace() {
+	if a != nil && a.latest.Err() == nil {
+		a.cancel()
+		<-a.slot
 	}
+}
+
+func (s *requester) run(alive context.Context, a *attempt) reply {
+	r := a.reply
+	r.values, r.err = s.client.call(a.latest, alive, s.client.nodes[r.node], s.reserve(a.commands[0][0]), a.commands...)
+	return r
+}
+
+// send returns the first reply to any attempt, unless the request is stopped before.
+// The first attempt runs on the caller's goroutine, because a hand-off would double the CPU time of most requests.
+func (s *requester) send(ctx context.Context, req request) reply {
+	var first *attempt
+	replies, slot := make(chan reply, 1), s.slotFor(req)
+	if s.stopped(ctx, req) == nil {
+		select {
+		case slot <- struct{}{}:
+			first = s.newAttempt(req, slot, 1, int(s.client.current.Load()))
+		default:
+		}
+	}
+	if first == nil {
+		return s.retry(ctx, req, nil, replies)
+	}
+	alive, abort := context.WithCancel(context.Background())
+	defer abort()
+	result := make(chan reply, 1)
+	slow := afterFunc(inlineTime, func() { result <- s.retry(ctx, req, first, replies); abort() })
+	r := s.run(alive, first)
+	if !slow.Stop() {
+		select {
+		case replies <- r:
+			return <-result
+		case r = <-result:
+			return r
+		}
+	}
+	if s.isFinal(r) {
+		first.replace()
+		return r
+	}
+	replies <- r
+	return s.retry(ctx, req, first, replies)
+}
+
+// retry continues a request, whose latest attempt may be nil. An attempt that fails or is silent starts another at
+// the next node. A silent one may still succeed.
+func (s *requester) retry(ctx context.Context, req request, latest *attempt, replies chan reply) reply {
 	var (
-		attempt, node, silences int
-		patience                time.Duration
-		cause                   error // Why the next attempt is needed, or nil if no fault is known.
-		warned                  time.Time
-		queued                  chan bool
-		lastErr, untrusted      = errNoReply, map[int]bool{}
-		replies, ended          = make(chan reply), make(chan struct{})
-		slot, replace           = s.slotFor(req), func() {} // slot is nil unless the next attempt is due.
-		timer                   = time.NewTimer(time.Until(req.limit))
+		c, name               = s.client, req.commands[0][0]
+		count, node, silences int
+		patience              time.Duration
+		cause                 error // Why the next attempt is needed, or nil if no fault is known.
+		warned                time.Time
+		queued                chan bool
+		lastErr, untrusted    = errNoReply, map[int]bool{}
+		ended                 = make(chan struct{})
+		slot                  = s.slotFor(req) // It is nil unless the next attempt is due.
+		timer                 = time.NewTimer(time.Until(req.limit))
 	)
-	defer func() { replace(); timer.Stop(); close(ended) }()
+	defer func() { latest.replace(); timer.Stop(); close(ended) }()
 	retryAfter := func(delay time.Duration) { timer.Reset(min(delay, time.Until(req.limit))) }
-	for ctx.Err() == nil && open.Err() == nil && time.Until(req.limit) > 0 {
+	follow := func() {
+		count, node, slot, cause = latest.reply.attempt, latest.reply.node, nil, errNoReply
+		if patience = req.blocks + s.patience()<<(silences/len(c.nodes)); latest.wait > 0 {
+			patience, queued = patience+s.patience()/2, make(chan bool)
+			go s.probe(latest, queued)
+		}
+		retryAfter(patience - time.Since(latest.reply.sent))
+	}
+	if latest != nil {
+		follow()
+	}
+	for {
+		if err := s.stopped(ctx, req); err == ErrClosed {
+			return reply{err: err}
+		} else if err != nil {
+			return reply{err: fmt.Errorf("%w (%s %s: %v)", err, name, s.key, lastErr)}
+		}
 		select {
 		case <-ctx.Done():
-		case <-open.Done():
+		case <-s.open(req).Done():
 		case slot <- struct{}{}:
-			if attempt++; attempt == 1 {
+			if count == 0 {
 				node = int(c.current.Load())
 			}
-			wait := min(time.Until(req.waitUntil), longestWait)
-			patience, cause = req.blocks+s.patience()<<(silences/len(c.nodes)), errNoReply
-			latest, cancel := context.WithCancel(context.Background())
-			taken, stopProbe := slot, func() bool { return false }
-			if wait > 0 {
-				patience, queued = patience+s.patience()/2, make(chan bool)
-				at, reports := c.nodes[node], queued
-				stopProbe = time.AfterFunc(s.patience()/2, func() { s.probe(latest, at, wait, reports) }).Stop
-			}
-			slot, replace = nil, func() { cancel(); stopProbe(); <-taken; queued, replace = nil, func() {} }
-			retryAfter(patience)
-			go func(r reply, commands [][]any) {
-				r.values, r.err = c.call(latest, c.nodes[r.node], s.reserve(name), commands...)
+			latest = s.newAttempt(req, slot, count+1, node)
+			follow()
+			go func(a *attempt) {
 				select {
-				case replies <- r:
+				case replies <- s.run(context.Background(), a):
 				case <-ended:
 				}
-			}(reply{sent: time.Now(), node: node, attempt: attempt}, s.numbered(req.commands, wait))
+			}(latest)
 		case isQueued := <-queued:
 			if silences = 0; isQueued {
 				retryAfter(patience)
@@ -98,12 +168,10 @@ func (s *requester) send(ctx context.Context, req request) reply {
 				retryAfter(0)
 			}
 		case r := <-replies:
-			if r.err == redis.Nil && r.attempt < attempt && time.Until(req.waitUntil) > 0 {
+			if r.err == redis.Nil && r.attempt < count && time.Until(req.waitUntil) > 0 {
 				continue // A later attempt has taken over the queue position.
 			}
-			if !isNodeFailure(r.err) && !matches(repeatable, r.err) {
-				c.current.Store(int32(r.node))
-				s.hasReply.Store(true)
+			if s.isFinal(r) {
 				return r
 			}
 			lastErr = r.err
@@ -112,16 +180,16 @@ func (s *requester) send(ctx context.Context, req request) reply {
 					req.limit = time.Now()
 				}
 			}
-			if r.attempt == attempt && slot == nil {
-				replace()
-				cause = r.err
-				retryAfter(mathrand.N(time.Duration(min(20*attempt, 250)) * time.Millisecond))
+			if r.attempt == count && slot == nil {
+				latest.replace()
+				queued, cause = nil, r.err
+				retryAfter(mathrand.N(time.Duration(min(20*count, 250)) * time.Millisecond))
 			}
 		case <-timer.C:
 			if time.Until(req.limit) <= 0 {
 				continue
 			}
-			replace()
+			latest.replace()
 			if cause != nil {
 				level := slog.LevelDebug
 				if time.Since(warned) >= warningInterval {
@@ -139,17 +207,41 @@ func (s *requester) send(ctx context.Context, req request) reply {
 				node = (node + 1) % len(c.nodes)
 				c.current.Store(int32(node))
 			}
-			slot = s.slotFor(req)
+			queued, slot = nil, s.slotFor(req)
 			retryAfter(forever)
 		}
 	}
-	err := ErrUnavailable
-	if ctx.Err() != nil {
-		err = context.Cause(ctx)
-	} else if open.Err() != nil {
-		return reply{err: ErrClosed}
+}
+
+// isFinal reports whether r ends its request, and then remembers that its node works.
+func (s *requester) isFinal(r reply) bool {
+	if isNodeFailure(r.err) || matches(repeatable, r.err) {
+		return false
 	}
-	return reply{err: fmt.Errorf("%w (%s %s: %v)", err, name, s.key, lastErr)}
+	s.client.current.Store(int32(r.node))
+	s.hasReply.Store(true)
+	return true
+}
+
+// open returns a context that Close ends, except for a release.
+func (s *requester) open(req request) context.Context {
+	if req.commands[0][0] == "LOCK.RELEASE" {
+		return context.Background()
+	}
+	return s.client.open
+}
+
+// stopped returns nil while the request may continue.
+func (s *requester) stopped(ctx context.Context, req request) error {
+	switch {
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case s.open(req).Err() != nil:
+		return ErrClosed
+	case time.Until(req.limit) <= 0:
+		return ErrUnavailable
+	}
+	return nil
 }
 
 // patience leaves a renewal time to try three nodes.
@@ -201,9 +293,9 @@ func (s *requester) numbered(commands [][]any, wait time.Duration) (attempt [][]
 
 // probe confirms a wait until it is in doubt. A frozen node and a dropped connection cause no error.
 // It reports false if the node works, but only a repeat can show whether the request is queued.
-func (s *requester) probe(ctx context.Context, node *pool, wait time.Duration, queued chan<- bool) {
-	c, start := s.client, time.Now().Add(-s.patience()/2)
-	for count := 1; time.Since(start) < wait; count++ {
+func (s *requester) probe(a *attempt, queued chan<- bool) {
+	c, ctx, node, start := s.client, a.latest, s.client.nodes[a.reply.node], a.reply.sent
+	for count := 1; sleep(ctx, s.patience()/2) && time.Since(start) < a.wait; count++ {
 		args := []any{"LOCK.TOKEN", s.key, "OWNER", s.owner}
 		if count%5 == 0 {
 			args = []any{"LOCK.QUEUE", s.key, "COUNT", listed}
@@ -215,7 +307,7 @@ func (s *requester) probe(ctx context.Context, node *pool, wait time.Duration, q
 		}
 		running, done := context.WithCancel(ctx)
 		context.AfterFunc(running, func() { <-c.slots.probes })
-		values, err := c.call(running, node, s.reserve(args[0]), args)
+		values, err := c.call(running, context.Background(), node, s.reserve(args[0]), args)
 		done()
 		waiters, _ := element(values, 0).([]any)
 		isQueued := err == redis.Nil || slices.ContainsFunc(waiters, func(w any) bool { return field(w, "owner") == s.owner })
@@ -227,17 +319,5 @@ func (s *requester) probe(ctx context.Context, node *pool, wait time.Duration, q
 		case queued <- isQueued || time.Since(start) < time.Minute:
 		case <-ctx.Done():
 		}
-		if !sleep(ctx, s.patience()/2) {
-			return
-		}
 	}
-}
-
-// sleep returns false as soon as ctx is done.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err() == nil
 }

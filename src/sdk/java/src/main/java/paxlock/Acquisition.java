@@ -104,7 +104,7 @@ final class Acquisition {
     command.addAll(terms.mode);
     if (terms.priority != 0) command.addAll(List.of("PRIORITY", terms.priority));
     if (!terms.data.isEmpty()) command.addAll(List.of("DATA", terms.data));
-    Reply reply = await(hold.requester.send(limit, List.of(command), waitUntil, 0));
+    Reply reply = await(hold.requester.call(limit, List.of(command), waitUntil, 0));
     if (!hold.accept(reply)) {
       refusals++;
       return false;

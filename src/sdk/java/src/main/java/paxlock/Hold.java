@@ -46,12 +46,14 @@ final class Hold {
   private final boolean isBlock; // The lock is in use exactly until its thread unlocks it or ends.
   private final CompletableFuture<String> ended = new CompletableFuture<>(); // Holds the reason.
   private final AtomicBoolean isLogged = new AtomicBoolean(), isReported = new AtomicBoolean();
+  private final AtomicBoolean isReleasing = new AtomicBoolean();
+  // Completes after the release. It is true if the release has shown that the lock was lost.
+  private final CompletableFuture<Boolean> isGone = new CompletableFuture<>();
   private volatile boolean wantsRevocation;
   private volatile long holdUntil = FOREVER;
   private boolean isListening, isStopped;
   private Future<?> timer; // Calls tick. It is null before the grant.
   private CompletableFuture<Reply> renewal;
-  private CompletableFuture<Boolean> release;
 
   Hold(Paxlock client, LockRequest.Terms terms, String ownerPrefix, boolean isBlock) {
     this.client = client;
@@ -137,7 +139,7 @@ final class Hold {
   void close() {
     isHeld();
     end(RELEASED);
-    var isGone = release();
+    release(true);
     Threads.awaitUninterruptibly(isGone, FOREVER);
     if (isReported.getAndSet(true)) return;
     String reason = ended.join();
@@ -157,7 +159,7 @@ final class Hold {
       return !isOwn;
     }
     end(reason);
-    if (isBlock || isOwn) release();
+    if (isBlock || isOwn) release(false);
     return true;
   }
 
@@ -180,8 +182,8 @@ final class Hold {
     finished.complete(null);
   }
 
-  void withdraw() {
-    cleanUp(withdrawal()).whenComplete((reply, error) -> finish(error == null));
+  CompletableFuture<Void> withdraw() {
+    return cleanUp(withdrawal()).handle((reply, error) -> error == null).thenAccept(this::finish);
   }
 
   /** Reads what happened to a key before the subscription. After an error, renewals detect it. */
@@ -235,7 +237,7 @@ final class Hold {
     isHeld();
     if (isBlock && !thread.isAlive()) {
       end("its thread has ended");
-      release();
+      release(false);
     }
     timer.cancel(false);
     if (!isStopped) {
@@ -261,29 +263,24 @@ final class Hold {
     tick();
   }
 
-  /** Starts the release once. Its result is true if the release shows that the lock was lost. */
-  private synchronized CompletableFuture<Boolean> release() {
-    if (release != null) return release;
-    var isGone = release = new CompletableFuture<>();
-    cleanUp(forEachKey("LOCK.RELEASE", key -> List.of("TOKEN", tokens.get(key))))
-        .whenComplete(
-            (reply, error) -> {
-              if (error == null && reply.values().contains(0L)) {
-                // A late attempt may have acquired the lock again, with another token.
-                cleanUp(withdrawal())
-                    .whenComplete(
-                        (withdrawn, failure) -> {
-                          finish(failure == null);
-                          isGone.complete(!reply.retried());
-                        });
-                return;
-              }
-              finish(error == null);
-              // If no node replies, the lease expires.
-              if (error == null || error instanceof UnavailableException) isGone.complete(false);
-              else isGone.completeExceptionally(error);
-            });
-    return isGone;
+  /** Starts the release once. */
+  private void release(boolean mayBlock) {
+    if (isReleasing.getAndSet(true)) return;
+    var commands = forEachKey("LOCK.RELEASE", key -> List.of("TOKEN", tokens.get(key)));
+    var reply = mayBlock ? requester.call(now() + RELEASE_TIME, commands, 0, 0) : cleanUp(commands);
+    reply.whenComplete(this::onReleased);
+  }
+
+  private void onReleased(Reply reply, Throwable error) {
+    if (error == null && reply.values().contains(0L)) {
+      // A late attempt may have acquired the lock again, with another token.
+      withdraw().thenRun(() -> isGone.complete(!reply.retried()));
+      return;
+    }
+    finish(error == null);
+    // If no node replies, the lease expires.
+    if (error == null || error instanceof UnavailableException) isGone.complete(false);
+    else isGone.completeExceptionally(error);
   }
 
   private CompletableFuture<Reply> cleanUp(List<List<Object>> commands) {

@@ -39,7 +39,7 @@ public final class LeaderObserver {
       List<Object> command =
           List.of("LOCK.WATCH", key, Objects.requireNonNullElse(version, 0), "WAIT", ROUND);
       long blocks = version == null ? 0 : ROUND;
-      var reply = Requester.await(requester.send(limit, List.of(command), 0, blocks));
+      var reply = Requester.await(requester.call(limit, List.of(command), 0, blocks));
       if (!(reply.values().get(0) instanceof List<?> state)) {
         version = null; // Read the state again, because a replaced cluster has lower versions.
         continue;

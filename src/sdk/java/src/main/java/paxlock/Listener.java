@@ -1,12 +1,12 @@
 package paxlock;
 
 import static java.util.concurrent.TimeUnit.MILLISECONDS;
-import static paxlock.Pool.arguments;
 import static paxlock.Replies.element;
 import static paxlock.Replies.text;
 import static paxlock.Threads.THREADS;
 import static paxlock.Threads.now;
 
+import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
@@ -16,7 +16,6 @@ import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.Semaphore;
 import java.util.regex.Pattern;
-import redis.clients.jedis.Connection;
 import redis.clients.jedis.exceptions.JedisException;
 
 /**
@@ -110,18 +109,15 @@ final class Listener {
     String prefix = "__lock@" + pool.config.getDatabase() + "__:";
     boolean hasWorked = false;
     try (var link = pool.open(timeout)) {
-      Connection connection = link.connection;
       var pongs = new LinkedBlockingQueue<Boolean>();
-      connection.setSoTimeout(0);
-      THREADS.execute(() -> receive(connection, prefix, pongs));
+      THREADS.execute(() -> receive(link, prefix, pongs));
       for (var next = takeChanges(); next != null; next = takeChanges()) {
+        var commands = new ArrayList<List<Object>>();
         next.forEach(
             (key, holds) ->
-                connection.sendCommand(
-                    arguments(List.of(holds == null ? "UNSUBSCRIBE" : "SUBSCRIBE", prefix + key))));
-        // Its reply shows that the subscriptions are in effect.
-        connection.sendCommand(arguments(List.of("PING")));
-        connection.getMany(0); // Flushes the commands.
+                commands.add(List.of(holds == null ? "UNSUBSCRIBE" : "SUBSCRIBE", prefix + key)));
+        commands.add(List.of("PING")); // Its reply shows that the subscriptions are in effect.
+        link.send(commands);
         if (!Boolean.TRUE.equals(pongs.poll(timeout, MILLISECONDS))) break;
         hasWorked = true;
         next.forEach(
@@ -137,10 +133,10 @@ final class Listener {
   }
 
   /** Adds true to {@code pongs} for each reply to PING, and false when the connection fails. */
-  private void receive(Connection connection, String prefix, BlockingQueue<Boolean> pongs) {
+  private void receive(Pool.Link link, String prefix, BlockingQueue<Boolean> pongs) {
     while (true) {
       try {
-        Object reply = connection.getUnflushedObject();
+        Object reply = link.receive();
         String kind = text(element(reply, 0));
         if (reply instanceof byte[] || kind.equals("pong")) pongs.add(true);
         if (kind.equals("message")) {

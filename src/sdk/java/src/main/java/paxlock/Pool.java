@@ -4,12 +4,15 @@ import static java.util.concurrent.TimeUnit.MILLISECONDS;
 import static paxlock.Failures.isNodeFailure;
 import static paxlock.Threads.THREADS;
 
+import java.io.BufferedInputStream;
 import java.io.IOException;
 import java.net.InetAddress;
 import java.net.Socket;
+import java.net.SocketTimeoutException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayDeque;
+import java.util.ArrayList;
 import java.util.Deque;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
@@ -19,8 +22,11 @@ import redis.clients.jedis.Connection;
 import redis.clients.jedis.DefaultJedisSocketFactory;
 import redis.clients.jedis.HostAndPort;
 import redis.clients.jedis.JedisClientConfig;
+import redis.clients.jedis.Protocol;
+import redis.clients.jedis.exceptions.JedisConnectionException;
 import redis.clients.jedis.exceptions.JedisDataException;
 import redis.clients.jedis.util.IOUtils;
+import redis.clients.jedis.util.RedisInputStream;
 import redis.clients.jedis.util.SafeEncoder;
 
 /** The connections to one node. */
@@ -28,12 +34,16 @@ import redis.clients.jedis.util.SafeEncoder;
 final class Pool {
   // A connection that is silent for this long is closed.
   static final int STEP_TIME = 20_000;
+  // How long a caller waits for its own reply, and therefore ignores an interrupt.
+  private static final int INLINE_TIME = 50;
   private static final String NAME = defaultName();
 
   final class Link implements AutoCloseable {
     private final Socket socket = new DefaultJedisSocketFactory(address, config).createSocket();
-    Connection connection;
-    private boolean hasSession;
+    private Connection connection;
+    private BufferedInputStream bytes; // Jedis cannot wait for a reply without giving it up.
+    private RedisInputStream replies;
+    private boolean hasSession, isSent;
 
     private void logIn() {
       // With a fixed socket, Jedis cannot reconnect without selecting the user and the database.
@@ -43,18 +53,64 @@ final class Pool {
           connection.executeCommand(arguments(List.of("CLIENT", "SETNAME", NAME)));
       } catch (JedisDataException ignored) { // The user may lack the permission.
       }
+      try {
+        bytes = new BufferedInputStream(socket.getInputStream());
+      } catch (IOException error) {
+        throw new JedisConnectionException(error);
+      }
+      replies = new RedisInputStream(bytes);
+    }
+
+    void send(List<List<Object>> commands) {
+      for (var command : commands) connection.sendCommand(arguments(command));
+      connection.getMany(0); // Flushes the commands.
+    }
+
+    Object receive() {
+      return Protocol.read(replies);
+    }
+
+    /**
+     * Begins a {@link Pool#call}, and returns true if that will not block: the reply has started to
+     * arrive within {@link #INLINE_TIME}, or the connection has failed.
+     */
+    boolean sendAhead(List<List<Object>> commands) {
+      isSent = true;
+      try {
+        send(commands);
+        socket.setSoTimeout(INLINE_TIME);
+        bytes.mark(1);
+        bytes.read();
+        bytes.reset();
+      } catch (SocketTimeoutException slow) {
+        return false;
+      } catch (IOException | JedisConnectionException error) {
+        IOUtils.closeQuietly(socket);
+      }
+      return true;
     }
 
     private List<Object> exchange(List<List<Object>> commands, boolean waits) {
       if (connection == null) logIn();
       // A session keeps the queue position if this connection closes.
-      if (waits && !hasSession) connection.executeCommand(arguments(List.of("LOCK.SESSION")));
-      hasSession |= waits;
+      if (waits && !hasSession) {
+        exchange(List.of(List.of("LOCK.SESSION")), false);
+        hasSession = true;
+      }
       connection.setSoTimeout(waits ? 0 : STEP_TIME);
-      for (var command : commands) connection.sendCommand(arguments(command));
-      List<Object> replies = connection.getMany(commands.size());
-      for (Object reply : replies) if (reply instanceof JedisDataException error) throw error;
-      return replies;
+      if (!isSent) send(commands);
+      isSent = false;
+      var values = new ArrayList<Object>();
+      JedisDataException failure = null;
+      for (int index = 0; index < commands.size(); index++) {
+        try {
+          values.add(receive());
+        } catch (JedisDataException error) {
+          if (failure == null) failure = error;
+        }
+      }
+      if (failure != null) throw failure;
+      return values;
     }
 
     /** Uses another thread, because closing a TLS socket can wait for a silent peer. */
@@ -78,13 +134,18 @@ final class Pool {
   /**
    * Sends the commands as one pipeline, and returns their replies or throws the first error. Leaves
    * {@code reserve} idle connections for renewals and releases. Gives up at most {@link #STEP_TIME}
-   * after {@code replaced} completes.
+   * after {@code replaced} completes. {@code sent} is null, or has sent the commands ahead.
    */
   List<Object> call(
-      List<List<Object>> commands, int reserve, boolean waits, CompletableFuture<?> replaced) {
+      List<List<Object>> commands,
+      int reserve,
+      boolean waits,
+      CompletableFuture<?> replaced,
+      Link sent) {
     // Open the reserve first, because there may be room for only one more connection.
-    if (idleCount() < reserve) call(List.of(), 0, false, replaced);
-    Link reused = take(reserve), link = reused == null ? new Link() : reused;
+    if (sent == null && idleCount() < reserve) call(List.of(), 0, false, replaced, null);
+    Link reused = sent == null ? take(reserve, false) : sent;
+    Link link = reused == null ? new Link() : reused;
     var keepOpen = new CompletableFuture<Boolean>();
     keepOpen.thenAccept(
         keep -> {
@@ -110,6 +171,7 @@ final class Pool {
     var timer = Threads.at(Threads.now() + timeout, link::close);
     try {
       link.logIn();
+      link.connection.setSoTimeout(0);
       return link;
     } catch (RuntimeException error) {
       link.close();
@@ -117,6 +179,13 @@ final class Pool {
     } finally {
       timer.cancel(false);
     }
+  }
+
+  /** Returns an idle connection, or null. */
+  synchronized Link take(int reserve, boolean needsSession) {
+    if (idle.size() <= reserve) return null;
+    for (Link link : idle) if ((link.hasSession || !needsSession) && idle.remove(link)) return link;
+    return null;
   }
 
   synchronized void clear() {
@@ -129,7 +198,7 @@ final class Pool {
     clear();
   }
 
-  static CommandArguments arguments(List<?> words) {
+  private static CommandArguments arguments(List<?> words) {
     return new CommandArguments(() -> SafeEncoder.encode((String) words.get(0)))
         .addObjects(words.subList(1, words.size()));
   }
@@ -142,10 +211,6 @@ final class Pool {
 
   private synchronized int idleCount() {
     return idle.size();
-  }
-
-  private synchronized Link take(int reserve) {
-    return idle.size() > reserve ? idle.pop() : null;
   }
 
   private synchronized boolean put(Link link) {

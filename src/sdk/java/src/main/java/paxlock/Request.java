@@ -77,12 +77,22 @@ final class Request {
     isForHolder = name.equals("LOCK.RENEW") || name.equals("LOCK.RELEASE");
   }
 
-  CompletableFuture<Reply> start() {
-    if (isForHolder || client.failOnClose(result)) {
-      queueAttempt();
-      result.whenComplete((reply, thrown) -> stop());
-    }
+  /** With {@code mayBlock}, the caller makes the first attempt if that is quick. */
+  CompletableFuture<Reply> start(boolean mayBlock) {
+    if (!isForHolder && !client.failOnClose(result)) return result;
+    var first = latest = new Attempt();
+    result.whenComplete((reply, thrown) -> stop());
+    // A hand-off to another thread would triple the CPU time of most requests.
+    if (mayBlock && isBrief() && slots().tryTake(first.replaced)) run(first, true);
+    else queue(first);
     return result;
+  }
+
+  /** True if the write cannot block. An interrupt would make a virtual thread close the socket. */
+  private boolean isBrief() {
+    int length = 0;
+    for (Object word : commands.get(0)) if (word instanceof String text) length += text.length();
+    return commands.size() == 1 && length < 4096 && !Thread.currentThread().isInterrupted();
   }
 
   private synchronized void stop() {
@@ -96,21 +106,33 @@ final class Request {
     if (!result.isDone()) timer = at(Math.min(due, limit), this::onTimer);
   }
 
-  private synchronized void queueAttempt() {
-    var attempt = latest = new Attempt();
-    retryAt(Threads.FOREVER);
-    Slots slots = blocks > 0 || now() < waitUntil ? client.blocking : client.others;
-    if (isForHolder) slots = name.equals("LOCK.RENEW") ? client.renewals : client.releases;
-    slots.run(attempt.replaced, () -> run(attempt));
+  private Slots slots() {
+    if (isForHolder) return name.equals("LOCK.RENEW") ? client.renewals : client.releases;
+    return blocks > 0 || now() < waitUntil ? client.blocking : client.others;
   }
 
-  private void run(Attempt attempt) {
+  private synchronized void queue(Attempt attempt) {
+    latest = attempt;
+    retryAt(Threads.FOREVER);
+    slots().run(attempt.replaced, () -> run(attempt, false));
+  }
+
+  private void run(Attempt attempt, boolean isOnCaller) {
     // A withdrawal that follows the end of this request must get a higher number.
     long number = from.number.incrementAndGet();
     if (!begin(attempt)) return;
+    var pipeline = numbered(number, attempt.waitTime);
+    Pool pool = client.pools.get(attempt.node);
+    Pool.Link link = isOnCaller ? pool.take(reserve(), attempt.waitTime > 0) : null;
+    if (!isOnCaller || link != null && link.sendAhead(pipeline)) call(attempt, pipeline, link);
+    else Threads.THREADS.execute(() -> call(attempt, pipeline, link));
+  }
+
+  private void call(Attempt attempt, List<List<Object>> pipeline, Pool.Link sent) {
     List<Object> values;
     try {
-      values = call(attempt, numbered(number, attempt.waitTime), attempt.replaced, attempt.waitTime);
+      Pool pool = client.pools.get(attempt.node);
+      values = pool.call(pipeline, reserve(), attempt.waitTime > 0, attempt.replaced, sent);
     } catch (RuntimeException failure) {
       if (isNodeFailure(failure) || isRepeatable(failure)) onFailure(attempt, failure);
       else result.completeExceptionally(failure);
@@ -154,11 +176,9 @@ final class Request {
     return pipeline;
   }
 
-  private List<Object> call(
-      Attempt attempt, List<List<Object>> pipeline, CompletableFuture<?> replaced, long waitTime) {
-    boolean hasOtherLocks = client.holds.size() > (from.id == null ? 0 : 1);
-    int reserve = hasOtherLocks && !isForHolder ? 1 : 0;
-    return client.pools.get(attempt.node).call(pipeline, reserve, waitTime > 0, replaced);
+  /** Returns how many idle connections this request must leave for the client's other locks. */
+  private int reserve() {
+    return !isForHolder && client.holds.size() > (from.id == null ? 0 : 1) ? 1 : 0;
   }
 
   private synchronized void onFailure(Attempt attempt, RuntimeException failure) {
@@ -202,7 +222,7 @@ final class Request {
     if (cause == NO_REPLY || cause instanceof RuntimeException failure && isNodeFailure(failure)) {
       client.current = node = (node + 1) % client.pools.size();
     }
-    queueAttempt();
+    queue(new Attempt());
   }
 
   private void queueProbe(Attempt attempt, int round) {
@@ -220,7 +240,8 @@ final class Request {
           round % 5 == 0
               ? List.of("LOCK.QUEUE", from.key, "COUNT", LISTED)
               : List.of("LOCK.TOKEN", from.key, "OWNER", from.owner);
-      Object reply = call(attempt, List.of(command), done, 0).get(0);
+      Pool pool = client.pools.get(attempt.node);
+      Object reply = pool.call(List.of(command), reserve(), false, done, null).get(0);
       if (reply != null) {
         isUnknown = list(reply).stream().noneMatch(w -> text(field(w, "owner")).equals(from.owner));
         if (isUnknown && list(reply).size() < LISTED) return;

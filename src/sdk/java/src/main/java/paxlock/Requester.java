@@ -59,17 +59,20 @@ final class Requester {
     }
   }
 
+  /**
+   * Returns the first replies to any attempt before {@code limit}. Completing the result ends the
+   * request. This method never blocks.
+   */
   CompletableFuture<Reply> send(long limit, List<List<Object>> commands) {
-    return send(limit, commands, 0, 0);
+    return new Request(this, commands, limit, 0, 0).start(false);
   }
 
   /**
-   * Returns the first replies to any attempt before {@code limit}. Completing the result ends the
-   * request. It queues until {@code waitUntil}. {@code blocks} is how long another kind of command
-   * may delay its reply.
+   * Like {@link #send}, but may block briefly. The request queues until {@code waitUntil}. {@code
+   * blocks} is how long another kind of command may delay its reply.
    */
-  CompletableFuture<Reply> send(
+  CompletableFuture<Reply> call(
       long limit, List<List<Object>> commands, long waitUntil, long blocks) {
-    return new Request(this, commands, limit, waitUntil, blocks).start();
+    return new Request(this, commands, limit, waitUntil, blocks).start(true);
   }
 }

@@ -39,6 +39,16 @@ final class Slots {
     THREADS.execute(start);
   }
 
+  /** Takes a slot until {@code until} completes, or returns false if none is free. */
+  boolean tryTake(CompletableFuture<?> until) {
+    synchronized (this) {
+      if (free == 0) return false;
+      free--;
+    }
+    until.thenRun(this::release);
+    return true;
+  }
+
   private void release() {
     Runnable next;
     synchronized (this) {
