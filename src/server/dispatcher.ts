@@ -116,7 +116,10 @@ export class Dispatcher {
     this.#tracking = options.tracking;
     this.#gates = new Gates(options.node, options.traffic, {
       start: (request) => this.#startHeld(request),
-      shed: ({ connection }) => this.#warnRateLimited(OVERLOAD_WARNING, connection),
+      shed: ({ plan, connection, tracked }) => {
+        if (plan.kind === "script") tracked?.shed(plan.keys);
+        this.#warnRateLimited(OVERLOAD_WARNING, connection);
+      },
     });
     this.#locks = options.locks;
     this.#nxWaits = options.nxWaits;

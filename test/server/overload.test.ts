@@ -4,6 +4,7 @@ import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
 import { setImmediate as settle } from "node:timers/promises";
 import * as assert from "uvu/assert";
+import { present } from "../../src/base/assert.ts";
 import { FIRST_TENANT_DATABASE } from "../../src/base/limits.ts";
 import type { Clock } from "../../src/base/ports.ts";
 import { OK } from "../../src/base/reply.ts";
@@ -142,6 +143,7 @@ class Stage {
       port: fakeServer(),
       counters: this.server.counters,
       traffic: this.server.traffic,
+      tracking: this.server.tracking,
       warn,
     } as unknown as ConstructorParameters<typeof Dispatcher>[0]);
     this.server.serve(1, dispatcher.dispatch.bind(dispatcher), () => isAlone);
@@ -368,6 +370,7 @@ suite("server/overload", (test) => {
         "EVAL return 0 held holder",
         "EVAL return 1 held 1000",
         "EVAL return 2 s redisson_sc:{s} 1",
+        `EVAL return 1 free 1799186400.25 ${"a".repeat(43)}=`,
       ],
       ...["WATCH held; GET held; MULTI; DEL held; EXEC", "MULTI; EVAL return 1 held holder; EXEC"],
     ];
@@ -385,6 +388,22 @@ suite("server/overload", (test) => {
       [...shapes.map(() => "+OK"), ...shed.map(() => REJECTED)],
     );
     assert.is(holder.replies.at(-1), "+PONG");
+  });
+
+  test("a shed script invalidates its keys, so that a client that waits for an invalidation retries", async () => {
+    const { stage, clients } = busyTenant(48);
+    const [waiter] = clients;
+    while (count(clients, REJECTED) === 0) await offer(stage, clients, 3);
+    const connection = present([...stage.server.connections()][0], "the waiter is connected");
+    Object.assign(connection.session, { protocol: 3 });
+    const modes = { broadcast: false, optIn: false, optOut: true, noLoop: true };
+    stage.server.tracking.turnOn(connection, { ...modes, redirect: 0, prefixes: [] });
+    waiter.send(ACQUIRE, 100);
+    waiter.send(script("wanted", "me"), 1);
+
+    while (!waiter.replies.includes("wanted")) await offer(stage, clients.slice(1), 3);
+    const end = waiter.replies.indexOf("wanted");
+    assert.equal(waiter.replies.slice(end - 6, end - 2), [REJECTED, ">2", "$10", "invalidate"]);
   });
 
   test("a renewal starts before the acquisitions that other connections have queued", async () => {

@@ -22,6 +22,9 @@ const NUMBER = /^\d{1,15}$/;
 /** Redisson passes a channel to the scripts that wake waiters, some of which name no owner. */
 const REDISSON_CHANNEL = /redisson_(?:sc|lock__channel|rwlock|countdownlatch__channel__)[:{]/;
 
+/** The arguments, a time and a token, of the check that follows Symfony's release. The release throws if the check fails. */
+const SYMFONY_CHECK = /^\d{10}(?:\.\d+)? [\w+/]{43}=$/;
+
 const UPKEEP: ReadonlySet<Operation["kind"]> = new Set([
   ...(["lock-renew", "lock-release", "delete", "delex", "getdel", "expire", "persist"] as const),
   // A client keeps a bound lock only while its checks succeed.
@@ -64,7 +67,11 @@ export function claimsOf(plan: Plan, { lastCommand, watched, transaction }: Cont
 
 /** True if the command may release something that has no owner, such as a permit, so that no lookup can rule it out. */
 export function mayReleaseUnowned(plan: Plan, { lastCommand, transaction }: Context): boolean {
-  if (plan.kind === "script") return plan.keys.some((key) => REDISSON_CHANNEL.test(key));
+  if (plan.kind === "script") {
+    const { keys, args } = plan;
+    if (args.length === 2 && SYMFONY_CHECK.test(args.join(" "))) return true;
+    return keys.some((key) => REDISSON_CHANNEL.test(key));
+  }
   if (lastCommand === "exec")
     return transaction?.commands.some((args) => mayReturnPermit(args) || deletes(args)) === true;
   const operation = plan.kind === "operation" ? plan.operation : null;

@@ -164,6 +164,12 @@ export class TrackedCommand implements KeyWitness {
     else (this.#afterReply ??= new NameSet()).add(key);
   }
 
+  /** Call this for a script that is shed. Its client may wait for an invalidation before it retries, as rueidislock does. */
+  shed(keys: readonly string[]): void {
+    if (!this.remembers || this.tracker.broadcast) return;
+    for (const key of keys) this.invalidateAfterReply(this.tracker.namespace + key);
+  }
+
   /** Suppresses the invalidation of a key that this command changed, for `NOLOOP`. */
   suppress(key: string): void {
     if (!this.isAnswered) (this.#ownChanges ??= new NameSet()).add(key);
