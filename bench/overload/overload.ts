@@ -12,7 +12,7 @@ import { Holders } from "./holders.ts";
 import type { OverloadReport, Period } from "./results.ts";
 import { periodCells } from "./results.ts";
 
-const FULL = { warmUpMs: 15_000, capacityMs: 8_000, periods: 6, periodMs: 15_000, holders: 18 };
+const FULL = { warmUpMs: 20_000, capacityMs: 8_000, periods: 6, periodMs: 15_000, holders: 18 };
 const SHORT: typeof FULL = {
   warmUpMs: 200,
   capacityMs: 500,
@@ -27,7 +27,7 @@ const LOAD_FACTOR = 3;
 const FLOOD = { connections: 48, holdMs: 100, tickMs: 20 };
 
 /** The outstanding acquisitions that saturate the nodes, without a queue so long that they shed any. */
-const SATURATING = 16 * FLOOD.connections;
+const SATURATING = 8 * FLOOD.connections;
 
 const NEIGHBOUR = { connections: 4, holdMs: 100, tickMs: 5, rate: 100 };
 
