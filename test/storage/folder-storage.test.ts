@@ -8,7 +8,7 @@ import { BOOT_ROW, checkpointRow, DATA_FILE } from "../../src/storage/format.ts"
 import { segmentName } from "../../src/storage/log-segment.ts";
 import { StorageOpenError } from "../../src/storage/folder-storage.ts";
 import { StateFile } from "../../src/storage/state-file.ts";
-import { encodeStateRow } from "../../src/wire/state-codec.ts";
+import { encodeRows, encodeStateRow } from "../../src/wire/state-codec.ts";
 import { suite } from "../support/suite.ts";
 import {
   accepted,
@@ -122,6 +122,22 @@ suite(
           assert.equal([...rows.keys()], [2, 300, far]);
           assert.equal(rows.get(300), encodeStateRow(stringRow(300, "other")));
           assert.is(rowsOf(opened, 0).size, 0);
+        });
+      }));
+
+    test("within one checkpoint, a later slice replaces and removes the rows of an earlier one", () =>
+      withFolder(async (directory) => {
+        const first = encodeRows([stringRow(5), stringRow(6), stringRow(9)], []);
+        const second = encodeRows([stringRow(2), stringRow(9, "second")], [], 10, first);
+        const rows = encodeRows([stringRow(9, "last"), stringRow(10)], [2, 5], 10, second);
+        await withStorage(directory, async ({ storage }) => {
+          await commit(storage, { state: [{ ...checkpoint(1, 1), rows }] });
+        });
+
+        await withStorage(directory, (opened) => {
+          const found = rowsOf(opened, 1);
+          assert.equal([...found.keys()], [6, 9, 10]);
+          assert.equal(found.get(9), encodeStateRow(stringRow(9, "last")));
         });
       }));
 
