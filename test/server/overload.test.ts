@@ -447,6 +447,15 @@ suite("server/overload", (test) => {
     assert.is(count(clients, REJECTED), 0);
   });
 
+  test("beside another tenant, a flood of very long scripts meets back-pressure instead of costly refusals", async () => {
+    const { stage, clients } = busyTenant(8);
+    Object.assign(stage, { scriptMs: 100, capacity: 1 });
+    stage.connect(1, FIRST_TENANT_DATABASE + 1)[0].send(SET, 1);
+    while (stage.nowMs < 6_000) await offer(stage, clients, 1);
+    assert.ok(stage.started > 8);
+    assert.is(count(clients, REJECTED), 0);
+  });
+
   test("at the router's limits, a release waits for room", async () => {
     const { stage, clients } = busyTenant(2);
     stage.group.writeError = TOO_MANY_IN_FLIGHT;

@@ -172,6 +172,11 @@ export class CommandQueue {
     this.#serveSoon();
   }
 
+  /** True if the command waits for its flow's turn among the nodes, which takes long however small the load is. */
+  takesTurns(command: Command): boolean {
+    return this.#needsRota(command, this.#windowOf(command, this.#estimates.of(command)));
+  }
+
   #windowOf(command: Command, estimateMs: Millis): Window {
     if (estimateMs <= SHARED_WINDOW_MS) return this.#windows.short;
     return this.#estimates.isNew(command) ? this.#windows.new : this.#windows.long;

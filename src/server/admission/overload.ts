@@ -144,7 +144,9 @@ export class InputLag {
     const backlog = this.#backlog;
     if (nowMs >= backlog.overloadedUntilMs) return null;
     const totalMs = this.#waitedBy(nowMs);
-    if (totalMs - (this.#parts[0]?.waitedMs ?? Infinity) < WAIT_MS_MAX) return null;
+    // A flood refills its buffer at once, so refusing it sooner would only take time from other tenants.
+    const limitMs = this.isThrottled ? 2 * STANDING_MS : WAIT_MS_MAX;
+    if (totalMs - (this.#parts[0]?.waitedMs ?? Infinity) < limitMs) return null;
     if (!this.isThrottled || backlog.connections > DEEP_PIPELINES_MAX)
       this.#overload.declare(backlog, nowMs);
     const last = this.#parts.findLast(({ waitedMs }) => totalMs - waitedMs >= PART_MS);
@@ -156,7 +158,8 @@ export class InputLag {
   }
 
   #isStanding(ageMs: Millis): boolean {
-    if (!this.isThrottled && this.#parts.length * PART_MS >= STANDING_MS) return true;
+    const keepsSending = !this.isThrottled && this.#parts.length * PART_MS >= STANDING_MS;
+    if (keepsSending && ageMs >= STANDING_MS + WAIT_MS_MAX) return true;
     // A burst that nothing follows may take twice as long.
     const quietMs = Math.min(ageMs, this.#clockMs - this.#backlog.arrivedMs);
     return this.#backlog.connections > DEEP_PIPELINES_MAX && ageMs - quietMs / 2 >= STANDING_MS;

@@ -10,8 +10,8 @@ export interface Hold {
   readonly kind: "hold";
   /** True if the command also waits for the connection's earlier replies. */
   readonly isInOrder?: true;
-  /** True for the fair queue. Only the time in that hold counts toward the age limit. */
-  readonly isQueued?: true;
+  /** True for a wait for room in the fair queue. No other hold counts toward the age limit. */
+  readonly isQueued?: boolean;
   /** Must call `resume` once: without an argument for the next gate, with a refusal, or to restart at the first gate. */
   until(resume: (outcome?: Plan | "restart") => void): void;
 }

@@ -145,7 +145,7 @@ export class TenantTraffic implements TenantMeter {
           resume(running === null ? "restart" : undefined);
         },
       });
-    return { kind: "hold", until, isQueued: true };
+    return { kind: "hold", until, isQueued: !this.#commands.takesTurns(command) };
   }
 
   /** Writes a connection's output. One message can cause thousands of writes, so those of subscribers take turns. */
