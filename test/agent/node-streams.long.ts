@@ -117,9 +117,9 @@ suite("streams on a simulated node", (test) => {
     const link = new TestLink(node);
     // Overdue commands run while their connection's window has room.
     const counts = Array.from({ length: 4 * HEAVY_WINDOW_START }, (_, at) => `:${at + 1}\r\n`);
-    const data = link.data(...counts.map(() => "INCR k"));
+    const data = link.data(...counts.map(() => "APPEND k x"));
     link.send({ ...OPEN, resentThrough: data.bytes.length }, data);
-    const other = node.run(...counts.map(() => "INCR l"));
+    const other = node.run(...counts.map(() => "APPEND l x"));
     const { overload } = node.frontEnd.intake;
     overload.isOn = () => true;
     overload.backlogOf(0).overloadedUntilMs = Infinity;

@@ -451,6 +451,7 @@ suite("server/overload", (test) => {
     const { stage, clients } = busyTenant(8);
     Object.assign(stage, { scriptMs: 100, capacity: 1 });
     stage.connect(1, FIRST_TENANT_DATABASE + 1)[0].send(SET, 1);
+    await stage.iterate(1);
     while (stage.nowMs < 6_000) await offer(stage, clients, 1);
     assert.ok(stage.started > 8);
     assert.is(count(clients, REJECTED), 0);
