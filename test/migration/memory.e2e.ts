@@ -1,4 +1,4 @@
-/** The memory of `paxlock assess` for a log that fills each of its tables. The manual's figure needs `ASSESS_LINES=10000000`. */
+/** The memory of `paxlock assess` for a log that fills each of its tables. `ASSESS_LINES` lengthens it. */
 // runner: release (replays millions of lines)
 import { spawn } from "node:child_process";
 import { Readable } from "node:stream";
