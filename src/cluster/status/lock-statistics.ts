@@ -107,6 +107,8 @@ export class LockStatisticsSurvey implements LockStatisticsPort {
       const queries = this.#queries;
       this.#queries = [];
       const { reports, missingNodes } = yield* this.#survey(queries);
+      // Building this node's report takes as long as summing the reports, so let other work run in between.
+      yield* sleep(this.#context.scheduler, 1);
       let rows: readonly PatternCounts[] | undefined;
       for (const { shape, done } of queries)
         done(
