@@ -10,6 +10,7 @@ import { RespError } from "../support/resp3-reader.ts";
 import { suite } from "../support/suite.ts";
 import { until } from "../support/until.ts";
 import { connectionScenes } from "./connection-scenes.ts";
+import { CONTRACT } from "./contract-scenes.ts";
 import type { Job } from "./driver.ts";
 import { failoverScenes } from "./failover-scenes.ts";
 import { kindScenes } from "./kind-scenes.ts";
@@ -155,6 +156,8 @@ with paxlock.Paxlock([sys.argv[1]], ttl=60).lock("k"):
               assert.match(await job.until("ended"), "cannot use a Redlock port", job.name);
             await takeTurns([driver.client(LEASE_MS.long, [redlock])(key)]);
             await takeTurns([driver.client(LEASE_MS.long, [urlOf(down), main])(key)]);
+            // go-redis prints failed dials past `slog` unless the client prevents it.
+            assert.not.match(driver.stderr, /^redis: /m, key);
           }
         });
       });
@@ -169,13 +172,24 @@ with paxlock.Paxlock([sys.argv[1]], ttl=60).lock("k"):
       });
     });
 
+    test("Python's lock objects protect the work or raise an error, and need no threads", async () => {
+      const { python } = await programsOf("libraries");
+      assert.ok(python);
+      await withPaxlock({}, async ({ port }) => {
+        assert.is(await output({ ...python, args: ["lock_objects.py", urlOf(port)] }), "done\n");
+      });
+    });
+
+    const contractScene = sharedStage(test, "libraries");
+    for (const { title, play } of Object.values(CONTRACT)) contractScene(title, play);
+
     const scene = sharedStage(test, "libraries");
     const sceneOfEachKind = (title: string, play: (scene: KindScene) => Promise<unknown>): void =>
       scene(title, withEachKind(play));
 
     sceneOfEachKind(
       "a request that is given up or cancelled is withdrawn",
-      async ({ driver, client, rival, key, node, urls, observer }) => {
+      async ({ client, rival, key, node, urls, observer }) => {
         await rival();
         await withRelay(node.port, async (relay) => {
           relay.withholds = /LOCK\.ACQUIRE/i;
@@ -187,8 +201,6 @@ with paxlock.Paxlock([sys.argv[1]], ttl=60).lock("k"):
           const reply = await (await node.client()).call(...(relay.withheld.at(-1) ?? []));
           assert.ok(reply instanceof RespError && reply.message.startsWith("STALE"), key);
         });
-        // One Python thread cannot cancel another.
-        if (driver.language === "python") return;
         const waiter = client(LEASE_MS.long, urls)(key, WAIT_MS);
         await untilQueued(observer, key, 1);
         assert.is(await waiter.end("cancel"), "cancelled", key);
@@ -277,7 +289,7 @@ with paxlock.Paxlock([sys.argv[1]], ttl=60).lock("k"):
             resume();
             assert.is(await observer.break(key, { token: await holder.token() }), 1, key);
             const reply = await (await node.client()).call(...attempt);
-            // Only the TypeScript client learns of the break at once, and may have withdrawn already.
+            // The TypeScript client withdraws as soon as it learns of the break.
             assert.ok(driver.language === "typescript" || Array.isArray(reply), key);
 
             await holder.end();

@@ -211,8 +211,8 @@ export function connectionScenes(test: Test, clients: Clients): void {
   throughRelays(
     "a cancellation does not wait for a silent node, and is followed by a withdrawal",
     async ({ driver, key, observer }, relay) => {
-      // One Python thread cannot cancel another, and the CLI cannot withdraw after it has exited.
-      if (/^(python|cli)/.test(driver.language)) return;
+      // The CLI cannot withdraw after it has exited.
+      if (driver.language === "cli") return;
       await observer.acquire(key);
       const waiter = driver.client(LEASE_MS.long, [relay.url])(key, WAIT_MS);
       await untilQueued(observer, key, 1);

@@ -111,7 +111,10 @@ async function serve({ observer }: Cast, { key, kind, jobs, watcher }: Queue): P
   );
 }
 
-/** Each language holds and awaits the locks. Holds and queue positions must outlast the fault by a full lease. */
+/**
+ * Each language holds and awaits the locks. Holds and queue positions must outlast the fault by a full lease,
+ * and holders must still learn of a revocation or break without a renewal.
+ */
 async function survives(cast: Cast, fault: () => unknown): Promise<void> {
   const { load, drivers, urls, observer } = cast;
   const clients = drivers.map((driver) => driver.client(load.leaseMs, urls));
@@ -122,6 +125,13 @@ async function survives(cast: Cast, fault: () => unknown): Promise<void> {
       for (const kind of load.kindsOf(driver))
         own.push(await queueUp(cast, `${driver.language}-${kind.name}`, kind, rotated));
       return own;
+    }),
+  );
+  const listeners = await Promise.all(
+    clients.map(async (acquire, index) => {
+      const key = `listener-${index}`;
+      const job = acquire(key, WAIT_MS, { ttl: LEASE_MS.long });
+      return { key, job, token: await job.token() };
     }),
   );
   const orders = async () =>
@@ -136,6 +146,13 @@ async function survives(cast: Cast, fault: () => unknown): Promise<void> {
   await sleep(load.leaseMs);
 
   assert.equal(await orders(), before);
+  for (const { key, job, token } of listeners) {
+    assert.equal(job.seen("notified"), [], job.name);
+    await observer.revoke(key, { token });
+    await job.until("revoked");
+    await observer.break(key, { token });
+    await job.until("notified");
+  }
   await Promise.all(
     queues.map(async (own) => {
       for (const queue of own) await serve(cast, queue);

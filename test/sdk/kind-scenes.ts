@@ -186,7 +186,7 @@ export function kindScenes(test: Test): void {
       await allSee("none");
 
       for (const [index, job] of watchers.entries()) {
-        // One Python thread cannot cancel another.
+        // Only `close` ends an observer in another Python thread.
         if (drivers[index]?.language !== "python") assert.is(await job.end("cancel"), "cancelled");
         assert.equal(job.seen("leader"), expected, job.name);
       }

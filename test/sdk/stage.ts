@@ -17,14 +17,20 @@ import { buildJar, buildWheel } from "./packages.ts";
 import { javaProgram, output, pythonProgram } from "./projects.ts";
 
 const until = untilWith({ everyMs: 25 });
-export const LEASE_MS = { short: 3_000, faults: 6_000, manual: 10_000, long: 60_000 } as const;
+export const LEASE_MS = {
+  short: 3_000,
+  faults: 6_000,
+  manual: 10_000,
+  long: 60_000,
+  unrenewed: 600_000,
+} as const;
 export const WAIT_MS = 120_000;
 
 export const urlOf = (port: number): string => `redis://127.0.0.1:${port}`;
 
 /** `all` adds the CLI and the oldest supported versions of redis-py and Jedis. */
 export type Clients = "libraries" | "all";
-type Programs = Record<string, SpawnOptions>;
+export type Programs = Record<string, SpawnOptions>;
 
 const BUILDS: Record<Clients, () => Promise<Programs>> = {
   libraries: buildLibraries,
@@ -101,10 +107,11 @@ async function buildOldest(): Promise<Programs> {
 export async function withDrivers(
   urls: readonly string[],
   body: (drivers: readonly Driver[], observer: Client) => Promise<unknown>,
-  clients: Clients = "libraries",
+  clients: Clients | Programs = "libraries",
 ): Promise<void> {
   await using observer = createClient({ addresses: urls });
-  await withPrograms(await programsOf(clients), async (drivers) => body(drivers, observer));
+  const programs = typeof clients === "string" ? await programsOf(clients) : clients;
+  await withPrograms(programs, async (drivers) => body(drivers, observer));
 }
 
 export interface Scene {
@@ -115,11 +122,11 @@ export interface Scene {
   readonly observer: Client;
 }
 
-type Play = (scene: Scene) => Promise<unknown>;
+export type Play = (scene: Scene) => Promise<unknown>;
 
 /** Starts one node and all drivers. Each driver has taken a lock, so its startup cannot delay a timed step. */
-async function withScenes(
-  clients: Clients,
+export async function withScenes(
+  clients: Clients | Programs,
   body: (scenes: readonly Scene[]) => Promise<unknown>,
 ): Promise<void> {
   await withPaxlock({}, async (node) => {
