@@ -176,7 +176,7 @@ with paxlock.Paxlock([sys.argv[1]], ttl=60).lock("k"):
       const { python } = await programsOf("libraries");
       assert.ok(python);
       await withPaxlock({}, async ({ port }) => {
-        assert.is(await output({ ...python, args: ["lock_objects.py", urlOf(port)] }), "done\n");
+        assert.is(await output({ ...python, args: ["lock-objects.py", urlOf(port)] }), "done\n");
       });
     });
 
