@@ -200,9 +200,9 @@ final class Hold {
           for (Object holder : list(field(info, "holders"))) {
             if (text(field(holder, "token")).equals(token)) since = field(holder, "since-ms");
           }
+          Object revokedAgo = field(field(info, "revoke"), "ago-ms");
           if (isCheck ? Objects.equals(info, 0L) : since == null) end(GONE);
-          else if (field(field(info, "revoke"), "ago-ms") instanceof Long ago && ago <= (Long) since)
-            revoked.complete(null);
+          else if (revokedAgo instanceof Long ago && ago <= (Long) since) revoked.complete(null);
         });
   }
 

@@ -231,7 +231,7 @@ final class Request {
     attempt.probeTimer = at(now() + from.patience / 2, () -> client.probes.run(probe, task));
   }
 
-  /** Confirms a wait until it is in doubt. A frozen node and a dropped connection cause no error. */
+  /** Confirms a wait until it is in doubt. A frozen node or a dropped connection is silent. */
   private void probe(Attempt attempt, int round, CompletableFuture<Void> done) {
     boolean isUnknown = false;
     try {
