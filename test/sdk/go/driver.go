@@ -123,7 +123,9 @@ func main() {
 	inboxes := map[string]chan []string{}
 	cancels := map[string]context.CancelFunc{}
 	configure := func(*redis.Options) {}
-	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+	lines := bufio.NewScanner(os.Stdin)
+	lines.Buffer(nil, 1<<20)
+	for lines.Scan() {
 		words := strings.Fields(lines.Text())
 		switch command, name, args := words[0], words[1], words[2:]; command {
 		case "tls":
