@@ -94,6 +94,9 @@ class Stage {
       },
     },
   };
+  readonly groups = [this.group];
+  /** Whether the router has reached its limit for requests that it cannot send at once. */
+  readonly router = { isFull: false };
   #tasks: (() => void)[] = [];
   #uncommitted: RoutedSink[] = [];
 
@@ -134,9 +137,9 @@ class Stage {
         remote: { isEnabled: false },
         scripts: { mayBeRemote: false, leaderHas: () => false },
         routes: { groupOfOperation: () => 0, groupOfKeys: () => 0, knows: () => true },
-        router: { send, isLua: () => true },
+        router: Object.assign(this.router, { send, isLua: () => true }),
         ...{ clock, scheduler, options: { scheduler }, mayBeFull: true },
-        ...{ groups: [this.group], hosted: [this.group.hosted], group: () => this.group },
+        ...{ groups: this.groups, hosted: [this.group.hosted], group: () => this.group },
         timings: { tickMs: 50, requestTimeoutMs: 5_000 },
       },
       nxWaits: { sinkOfWrite: lastOf, sinkOfScript: lastOf },
@@ -283,7 +286,7 @@ suite("server/overload", (test) => {
       await stage.drain(clients, 1);
       assert.is(count(clients, "+OK"), stage.started);
       assert.is(count(clients, REJECTED), clients.length * batch * rounds - stage.started);
-      assert.is(stage.server.intake.overload.backlogOf(FIRST_TENANT_DATABASE).connections, 0);
+      assert.is(stage.server.intake.overload.backlogOf(FIRST_TENANT_DATABASE).connections.size, 0);
     });
   }
 
@@ -447,6 +450,16 @@ suite("server/overload", (test) => {
     assert.is(count(clients, REJECTED), 0);
   });
 
+  test("a bulk load is not shed because many other clients of its tenant wait briefly", async () => {
+    const { stage, clients } = busyTenant(2 * DEEP_PIPELINES_MAX);
+    const [loader, ...others] = clients;
+    loader.send(ACQUIRE, 4_000);
+    for (let round = 0; loader.replies.length < loader.sent; round += 1)
+      await offer(stage, others, round % 6 === 0 ? 1.2 : 0);
+    await stage.drain(clients, 50);
+    assert.is(count(clients, REJECTED), 0);
+  });
+
   test("beside another tenant, a flood of very long scripts meets back-pressure instead of costly refusals", async () => {
     const { stage, clients } = busyTenant(8);
     Object.assign(stage, { scriptMs: 100, capacity: 1 });
@@ -467,6 +480,17 @@ suite("server/overload", (test) => {
     stage.group.writeError = null;
     await stage.drain(clients, 50);
     assert.is(count(clients, "+OK"), 2);
+  });
+
+  test("requests that pile up for other slots and groups do not delay a renewal", async () => {
+    const { stage, clients } = busyTenant(2);
+    stage.router.isFull = true;
+    stage.groups.push({ ...stage.group, id: 1, writeError: TOO_MANY_IN_FLIGHT });
+    clients[0].send(RENEW, 1);
+    for (const command of [encodeCommand(["MULTI"]), RENEW, encodeCommand(["EXEC"])])
+      clients[1]?.send(command, 1);
+    await stage.drain(clients, 50);
+    assert.is(stage.started, 2);
   });
 
   test("a client that waits for each reply does not queue behind pipelines", async () => {

@@ -177,11 +177,18 @@ export class Gates {
 
   #isFull({ plan, connection }: Request): boolean {
     const { routes, router, groups } = this.#node;
-    let group = NO_GROUP;
-    if (plan.kind === "operation") group = routes.groupOfOperation(plan.operation);
-    if (plan.kind === "script") group = routes.groupOfKeys(connection.session.db, plan.keys);
+    const { session, lane } = connection;
+    const keys =
+      plan.kind === "script" ? plan.keys : claimsOf(plan, session).flatMap((claim) => claim.keys);
+    const group =
+      plan.kind === "operation"
+        ? routes.groupOfOperation(plan.operation)
+        : routes.groupOfKeys(session.db, keys);
+    // The router's own limit concerns only the requests that it cannot send at once.
+    const mayBeParked = !routes.knows(group) || lane.inFlight > 0 || lane.parked.length > 0;
+    if (router.isFull && mayBeParked) return true;
     const targets = groups.filter(({ id }) => group === NO_GROUP || id === group);
-    return router.isFull || targets.some(({ writeError }) => writeError === TOO_MANY_IN_FLIGHT);
+    return targets.some(({ writeError }) => writeError === TOO_MANY_IN_FLIGHT);
   }
 }
 

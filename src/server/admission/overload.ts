@@ -38,7 +38,8 @@ export interface OverdueInput {
 
 /** The waiting connections of one tenant. */
 class Backlog {
-  connections = 0;
+  /** The {@link clock} when each connection began to wait, oldest first. */
+  readonly connections = new Map<InputLag, Millis>();
   /** The {@link clock} when the latest waiting input arrived. */
   arrivedMs: Millis = 0;
   overloadedUntilMs = -Infinity;
@@ -47,6 +48,15 @@ class Backlog {
 
   clock(nowMs: Millis): Millis {
     return this.#clockMs + Math.min(Math.max(0, nowMs - this.#startedAtMs), WAIT_MS_MAX);
+  }
+
+  /** True if many connections are behind. Those that only pass through the queue, next to a bulk load, do not count. */
+  isCrowded(nowMs: Millis): boolean {
+    if (this.connections.size <= DEEP_PIPELINES_MAX) return false;
+    let count = 0;
+    for (const sinceMs of this.connections.values())
+      if (++count > DEEP_PIPELINES_MAX) return this.clock(nowMs) - sinceMs >= WAIT_MS_MAX;
+    return false;
   }
 
   commandStarts(nowMs: Millis): void {
@@ -108,12 +118,12 @@ export class InputLag {
 
   constructor(overload: Overload, tenant: number, nowMs: Millis) {
     const backlog = overload.backlogOf(tenant);
-    if (backlog.connections === 0) backlog.commandStarts(nowMs);
-    backlog.connections += 1;
+    if (backlog.connections.size === 0) backlog.commandStarts(nowMs);
     this.#overload = overload;
     this.#backlog = backlog;
     this.#startedAtMs = nowMs;
     this.#clockMs = backlog.clock(nowMs);
+    backlog.connections.set(this, this.#clockMs);
   }
 
   /** Records that the input up to the offset `through` has arrived. */
@@ -134,7 +144,8 @@ export class InputLag {
     this.#startedAtMs = nowMs;
     this.#clockMs = backlog.clock(nowMs);
     const ageMs = this.#waitedMs - (this.#parts[0]?.waitedMs ?? Infinity);
-    if (ageMs >= WAIT_MS_MAX && this.#isStanding(ageMs)) this.#overload.declare(backlog, nowMs);
+    if (ageMs >= WAIT_MS_MAX && this.#isStanding(ageMs, nowMs))
+      this.#overload.declare(backlog, nowMs);
     while ((this.#parts[0]?.through ?? Infinity) <= offset) this.#parts.shift();
     return nowMs < backlog.overloadedUntilMs;
   }
@@ -147,22 +158,21 @@ export class InputLag {
     // A flood refills its buffer at once, so refusing it sooner would only take time from other tenants.
     const limitMs = this.isThrottled ? 2 * STANDING_MS : WAIT_MS_MAX;
     if (totalMs - (this.#parts[0]?.waitedMs ?? Infinity) < limitMs) return null;
-    if (!this.isThrottled || backlog.connections > DEEP_PIPELINES_MAX)
-      this.#overload.declare(backlog, nowMs);
+    if (!this.isThrottled || backlog.isCrowded(nowMs)) this.#overload.declare(backlog, nowMs);
     const last = this.#parts.findLast(({ waitedMs }) => totalMs - waitedMs >= PART_MS);
     return { through: last?.through ?? 0, isShedding: false, currentGroups: null };
   }
 
   end(): void {
-    this.#backlog.connections -= 1;
+    this.#backlog.connections.delete(this);
   }
 
-  #isStanding(ageMs: Millis): boolean {
+  #isStanding(ageMs: Millis, nowMs: Millis): boolean {
     const keepsSending = !this.isThrottled && this.#parts.length * PART_MS >= STANDING_MS;
     if (keepsSending && ageMs >= STANDING_MS + WAIT_MS_MAX) return true;
     // A burst that nothing follows may take twice as long.
     const quietMs = Math.min(ageMs, this.#clockMs - this.#backlog.arrivedMs);
-    return this.#backlog.connections > DEEP_PIPELINES_MAX && ageMs - quietMs / 2 >= STANDING_MS;
+    return ageMs - quietMs / 2 >= STANDING_MS && this.#backlog.isCrowded(nowMs);
   }
 
   #waitedBy(nowMs: Millis): Millis {
