@@ -1,7 +1,8 @@
 /** The feature level of a cluster in which some nodes run the previous release. */
 import * as assert from "uvu/assert";
+import { errorReply } from "../../src/base/reply.ts";
 import { NO_OP } from "../../src/group/no-op.ts";
-import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
+import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
 import { suite } from "../support/suite.ts";
 import { ClusterWorld } from "./cluster-world.ts";
 
@@ -23,5 +24,15 @@ suite("replica/mixed-releases", (test) => {
     for (const node of world.up) Reflect.deleteProperty(node.group(1), "changeMembers");
     world.until("the level rises", () => one.group(0).machine.level === FEATURE_LEVEL);
     assert.not.ok(isIn(1));
+  });
+
+  test("a renewal with data gets a final error until every node can apply it", () => {
+    const level = FEATURES.renewalData;
+    const world = ClusterWorld.ready({ featureLevels: { 3: level - 1 } });
+    const hold = { kind: "lock-renew", db: 0, key: "k", owner: "a", ttlMs: 1, token: "" } as const;
+    const text = `ERR this command needs feature level ${level}; start and upgrade all nodes, and confirm the upgrade if it is held`;
+
+    assert.equal(world.answered(world.node(1).write(0, { ...hold, data: "x" })), errorReply(text));
+    assert.is(world.answered(world.node(1).write(0, hold)), null);
   });
 });
