@@ -136,7 +136,7 @@ func (c *Client) Close() {
 		}
 		c.disconnect()
 		for _, node := range c.nodes {
-			node.clear()
+			node.clear(0)
 		}
 	})
 }

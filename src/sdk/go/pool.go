@@ -65,10 +65,11 @@ func (p *pool) put(connection *redis.Client) {
 	}
 }
 
-func (p *pool) clear() {
+// clear closes the idle connections, except for the keep that were used last.
+func (p *pool) clear(keep int) {
 	p.mutex.Lock()
-	idle := p.idle
-	p.idle = nil
+	idle := p.idle[:max(0, len(p.idle)-keep)]
+	p.idle = p.idle[len(idle):]
 	p.mutex.Unlock()
 	for _, connection := range idle {
 		connection.Close()
@@ -105,13 +106,13 @@ func (c *Client) call(ctx, alive context.Context, node *pool, reserve int, comma
 		return nil, errNoReply
 	case err == nil || err == redis.Nil || !isNew && !isNodeFailure(err):
 		if node.put(connection); c.connected.Err() != nil {
-			node.clear()
+			node.clear(0)
 		}
 	default:
 		connection.Close()
 		// The idle connections are probably broken too. A new one can also fail because there are too many.
 		if !isNew && ctx.Err() == nil {
-			node.clear()
+			node.clear(0)
 		}
 	}
 	return values, err

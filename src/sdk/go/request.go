@@ -201,7 +201,8 @@ func (s *requester) retry(ctx context.Context, req request, latest *attempt, rep
 			}
 			if cause == errNoReply {
 				silences++
-				c.nodes[node].clear() // The idle connections to this node are probably silent too.
+				// The idle connections are probably silent too. If the node is only slow, holders need one.
+				c.nodes[node].clear(s.reserve(name))
 			}
 			if isNodeFailure(cause) {
 				node = (node + 1) % len(c.nodes)

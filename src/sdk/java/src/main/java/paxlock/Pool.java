@@ -160,7 +160,7 @@ final class Pool {
       boolean isUsable = error instanceof JedisDataException && !isNodeFailure(error);
       keepOpen.complete(reused != null && isUsable);
       // The idle connections are probably broken too. A new one also fails if there are too many.
-      if (reused != null && isNodeFailure(error) && !replaced.isDone()) clear();
+      if (reused != null && isNodeFailure(error) && !replaced.isDone()) clear(0);
       throw error;
     }
   }
@@ -188,14 +188,15 @@ final class Pool {
     return null;
   }
 
-  synchronized void clear() {
-    while (!idle.isEmpty()) idle.pop().close();
+  /** Closes the idle connections, except for the {@code keep} that were used last. */
+  synchronized void clear(int keep) {
+    while (idle.size() > keep) idle.removeLast().close();
   }
 
   /** Later calls still work, so that a running block can keep and release its lock. */
   void close() {
     closed = true;
-    clear();
+    clear(0);
   }
 
   private static CommandArguments arguments(List<?> words) {

@@ -217,7 +217,8 @@ final class Request {
     }
     if (cause == NO_REPLY) {
       silences++;
-      pool.clear(); // The idle connections to this node are probably silent too.
+      // The idle connections are probably silent too. If the node is only slow, holders need one.
+      pool.clear(reserve());
     }
     if (cause == NO_REPLY || cause instanceof RuntimeException failure && isNodeFailure(failure)) {
       client.current = node = (node + 1) % client.pools.size();
