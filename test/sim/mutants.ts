@@ -1085,8 +1085,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "an answer that got lost is not asked for",
     file: "router/lock-request.ts",
-    find: "else this.ended({ ...found, reply });",
-    replace: "",
+    find: "this.ended({ ...found, reply });",
+    replace: "return;",
     scenario: {
       file: "router/lock-waits.test.ts",
       title: "a node learns the outcome of a wait from a snapshot after a partition",

@@ -86,6 +86,7 @@ suite(
     for (const [seed, title] of [
       ["final-2086", "a session ends although a slot move repeats its resume"],
       ["final-2356", "a cancelled multi-key request releases a lock that has moved"],
+      ["slices-32", "nil follows the end of a shared hold that has no time left"],
     ] as const)
       test(title, async () => void (await passed("--short", `--seed=${seed}`)));
 
