@@ -54,7 +54,10 @@ export const COMMAND_NOTES: readonly CommandNote[] = [
     note: "[Users](../security.md#users) are replicated. Rules that name unsupported Redis commands are accepted but ignored.",
   },
   { commands: ["config"], note: "`REWRITE` returns an error." },
-  { commands: ["info"], note: "Omits fields that do not apply, and adds a `Paxlock` section." },
+  {
+    commands: ["info"],
+    note: "Omits fields that do not apply, and adds a `Paxlock` section. A tenant sees only constants and its own usage.",
+  },
   {
     commands: ["lastsave"],
     note: "Returns the time of the node's last checkpoint.",
