@@ -121,11 +121,13 @@ suite(
       assert.ok(python);
       await withPaxlock({}, async ({ port }) => {
         const program = `
-import os, sys, paxlock, redis
-with paxlock.Paxlock([sys.argv[1]], ttl=60).lock("k"):
+import os, sys, unittest, paxlock, redis
+with paxlock.Paxlock([sys.argv[1]], ttl=60).lock("k") as lock:
     if os.fork() == 0:
+        with unittest.TestCase().assertRaisesRegex(RuntimeError, "forked"):
+            lock.proclaim("child")
         sys.exit()
-    os.wait()
+    assert os.wait()[1] == 0
     print(redis.from_url(sys.argv[1]).exists("k"))`;
 
         assert.is(await output({ ...python, args: ["-c", program, urlOf(port)] }), "1\n");

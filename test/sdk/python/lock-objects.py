@@ -80,6 +80,17 @@ class LockObjects(unittest.IsolatedAsyncioTestCase):
         self.assertTrue(self.is_taken())
         server.execute_command("LOCK.BREAK", self.key)
 
+    def test_a_waiter_whose_event_loop_was_closed_keeps_no_lock(self):
+        self.rival()
+        loop = asyncio.new_event_loop()
+        loop.set_exception_handler(lambda *_: None)
+        task = loop.create_task(self.locks.async_lock(self.key, wait=600).acquire())
+        loop.run_until_complete(asyncio.wait([task], timeout=0))
+        until(lambda: queue(self.key))
+        loop.close()
+        server.delete(self.key)
+        until(lambda: not queue(self.key) and not self.is_taken())
+
     def test_a_handle_is_used_once(self):
         lock = self.locks.lock(self.key)
         self.assertRaises(RuntimeError, lock.release)

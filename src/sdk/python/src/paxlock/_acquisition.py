@@ -14,7 +14,7 @@ from contextlib import suppress
 from typing import Any, NamedTuple
 
 from ._core import Core, random_id
-from ._errors import Closed, LockLost, NotAcquired, Unavailable
+from ._errors import Cancelled, Closed, LockLost, NotAcquired, Unavailable
 from ._lines import Place
 from ._link import Attempt
 from ._listener import GONE
@@ -192,6 +192,8 @@ class Acquisition:
         self._keeper = self.core.loop.current
         self.core.listener.add(self)
         while self.is_renewed():
+            if self.task and self.task.get_loop().is_closed() and self.give_up(Cancelled("the event loop has ended")):
+                break  # The waiting task can never take the grant.
             due, limit = self._deadline - self.terms.ttl * 2 / 3, min(self._deadline, self._hold_end)
             try:
                 if time.monotonic() < due:

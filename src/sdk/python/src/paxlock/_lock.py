@@ -70,6 +70,8 @@ class Lock:
 
     def _proclaim(self, data: str) -> futures.Future[None]:
         acquisition = self._held()
+        if acquisition.core is not self._core():
+            raise RuntimeError(f"{self.key} belongs to the process from which this one was forked")
         if acquisition.core.is_closed:
             raise Closed
         acquisition.check()
