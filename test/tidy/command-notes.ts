@@ -16,12 +16,12 @@ export const COMMAND_NOTES: readonly CommandNote[] = [
   },
   { commands: ["delifeq"], note: "`DELIFEQ key value` equals `DELEX key IFEQ value`." },
   {
-    commands: ["mget", "del", "unlink", "exists", "touch"],
-    note: "These commands are not atomic across groups.",
+    commands: ["mget", "del", "unlink", "exists", "touch", "keys", "randomkey", "dbsize"],
+    note: "Not atomic across groups.",
   },
   {
-    commands: ["keys", "randomkey", "dbsize", "flushall", "flushdb"],
-    note: "These commands are not atomic across groups. `FLUSHALL` and `FLUSHDB` ignore `ASYNC` and `SYNC`.",
+    commands: ["flushall", "flushdb"],
+    note: "Not atomic across groups. `ASYNC` and `SYNC` are ignored.",
   },
   { commands: ["scan"], note: "Cursors have a different format." },
   { commands: ["hscan", "sscan", "zscan"], note: "Return the whole collection in one call." },
@@ -73,7 +73,7 @@ export const COMMAND_NOTES: readonly CommandNote[] = [
   { commands: ["slowlog"], note: "Logged durations include waiting for disk writes." },
   {
     commands: ["shutdown"],
-    note: "`SHUTDOWN` ignores its options, because all data is already on disk. The connection may close before the process exits.",
+    note: "Ignores its options, because all data is already on disk. The connection may close before the process exits.",
   },
   {
     commands: ["cluster", "asking", "readonly", "readwrite"],

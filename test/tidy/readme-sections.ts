@@ -128,9 +128,7 @@ export function commandTables(specs: readonly CommandSpec[]): string {
   const own = groups
     .filter(({ isOwn }) => isOwn)
     .map(({ title, members }) => {
-      const rows = members
-        .flatMap((spec) => spec.subcommands ?? [spec])
-        .map((spec) => [`\`${commandSyntax(spec)}\``, `${spec.summary}.`]);
+      const rows = members.flatMap((spec) => spec.subcommands ?? [spec]).map(commandRow);
       return `## ${title}\n\n${markdownTable(["command", "description"], rows)}`;
     });
   const supported = groups
@@ -151,6 +149,14 @@ export function commandTables(specs: readonly CommandSpec[]): string {
     `## Redis commands\n\n${markdownTable(["category", "supported commands"], supported)}`,
     `## Notes on Redis commands\n\n${markdownTable(["command", "difference from Redis 7.2"], notes)}`,
   ].join("\n");
+}
+
+/** Users never send an internal command, so its row says only which program does. */
+function commandRow(spec: CommandSpec): string[] {
+  const internal = /^Internal: [^.]*/.exec(spec.summary)?.[0];
+  return internal === undefined
+    ? [`\`${commandSyntax(spec)}\``, `${spec.summary}.`]
+    : [commandName(spec.name), `${internal}.`];
 }
 
 function commandName(name: string): string {

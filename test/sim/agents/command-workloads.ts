@@ -48,7 +48,7 @@ function surrounding(app: Application, samples: readonly string[]): Workload {
       const results = yield [increment, ...lines.map((line) => line.split(" ")), increment];
       counter.incremented(results[0]);
       counter.incremented(results.at(-1));
-      // Allowed by reference/errors.md: "The latter applies to PUBLISH, FLUSHALL, administrative commands, commands
+      // Allowed by reference/errors.md: "No receipt exists for PUBLISH, FLUSHALL, administrative commands, commands
       // behind a denied MULTI or SELECT"
       const mayBeUnknown = SAMPLES.unrepeatable.includes(sample) || sample === "MULTI now";
       // Allowed by failover.md: "It returns `UNKNOWN` instead if a later write of its pipeline has run in the lock's
