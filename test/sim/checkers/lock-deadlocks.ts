@@ -40,7 +40,8 @@ export interface DeadlockTerms {
   /**
    * If two waiting times differ by less than this, either waiter may count as the younger.
    *
-   * Allowed by locks.md: "Ages are approximate across groups and failovers, and the cycle may just have dissolved."
+   * Allowed by locks.md: "Across groups and failovers, the rejected request may not be the newest one, and the cycle may
+   * just have dissolved."
    */
   readonly skewMs: Millis;
 }
