@@ -89,7 +89,7 @@ const ROWS: readonly Row[] = [
   },
   {
     name: "paxlock_desired_nodes",
-    help: "Nodes needed to stay within --node-capacity and below 70% of the memory limit, as a multiple of the replica count and without nodes that could not take over any load; only the leader of group 0 reports it, and only with placement",
+    help: "Nodes needed to stay within --node-capacity and below 70% of the memory limit, as a multiple of the replica count; reported by the leader of group 0, with placement",
     read: (server) => {
       const nodes = server.desiredNodes();
       return nodes === null ? [] : [[nodes]];

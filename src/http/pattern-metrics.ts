@@ -70,7 +70,7 @@ const GAUGES: readonly {
   },
   {
     name: "paxlock_pattern_timed_out_ratio",
-    help: "The pattern's timed-out waits in the last five minutes, relative to those waits plus its grants; absent in the same case",
+    help: "The pattern's timeouts divided by its timeouts plus grants in the last five minutes; absent if its locks seldom change hands",
     read: ({ recent }) =>
       hasStandbys(recent) ? null : recent.timedOut / Math.max(1, recent.timedOut + recent.grants),
   },
