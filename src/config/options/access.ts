@@ -41,7 +41,7 @@ export const ACCESS_OPTIONS = [
     meaning:
       "Rejects clients from other machines while no password is set. Requires peer TLS, unless the peer port is on a loopback address.",
     danger:
-      "Without protected mode or a password, anyone can acquire and release locks. Without protected mode or peer TLS, so can anyone who reaches the peer port.",
+      "With no, anyone can change locks through a client port without a password, or a peer port without TLS.",
   },
   {
     name: "http-allowed-hosts",

@@ -39,7 +39,7 @@ export const CLUSTER_OPTIONS = [
     default: "",
     bytesMax: 4_096,
     meaning:
-      "Client addresses or redis:// URLs of the cluster, separated by commas. Replaces --node-id and --join. An empty node that may not bootstrap, or that --peers does not list, obtains a new ID there. A starting node that is not a member adds itself, and removes a lost member that has its --peer-address. It logs in with its own password or a URL's login.",
+      "Client addresses or redis:// URLs of the cluster, separated by commas, through which the node adds itself. Replaces --node-id and --join. A node with an empty data directory gets a new ID, unless --peers lists it and it may bootstrap. It removes a lost member with the same --peer-address. It logs in with its own password or a URL's login.",
     zero: "empty: an operator adds and removes nodes",
     danger: "A removed node that starts empty joins again under a new ID.",
   },
@@ -88,7 +88,7 @@ export const CLUSTER_OPTIONS = [
     choices: ["yes", "no", "restore"],
     synonyms: { true: "yes", false: "no" },
     meaning:
-      "Whether a node with an empty data directory may start a new cluster. With no, it exits unless it is joining. Pass yes at the first start only, also for a single node. With restore, the new cluster serves no keys until paxlock restore has completed. An empty file bootstrap.signal or restore.signal in the data directory overrides no once, and the node deletes that file.",
+      "Whether a node with an empty data directory may start a new cluster. With no, it exits unless it is joining. Pass yes at the first start only, also for a single node. With restore, the new cluster serves no keys until paxlock restore has completed. An empty file bootstrap.signal or restore.signal in the data directory acts as yes or restore, until the node deletes it.",
     danger:
       "While it is yes, a wrong --dir or a lost volume can start a second cluster, which grants the same locks again.",
   },
@@ -101,7 +101,7 @@ export const CLUSTER_OPTIONS = [
     min: 0,
     max: 600_000,
     meaning:
-      "How long an empty node waits to hear from an existing cluster before it bootstraps. If every peer confirms that this node is new, the node waits only a third as long. So does the only voter of a cluster when it restarts.",
+      "How long an empty node waits to hear from an existing cluster before it bootstraps. A third of this time applies if every peer confirms that the node is new, and when a cluster's only voter restarts.",
     zero: "skip the wait, but still ask the nodes in --peers whether a cluster exists",
     danger:
       "If the wait is too short, a node that lost its data may start a second cluster. Allow for DNS caching.",
@@ -176,7 +176,7 @@ export const CLUSTER_OPTIONS = [
     meaning:
       "How long a node may be unreachable before its clients lose their sessions, BIND locks and queue positions.",
     danger:
-      "Use the same value on all nodes. It should outlast a failover or process pause. A longer timeout delays the release of BIND locks after a node dies.",
+      "Use the same value on all nodes. It should outlast a failover or process pause, but a dead node's BIND locks stay held this long.",
   },
   {
     name: "balance-interval",
@@ -223,7 +223,7 @@ export const CLUSTER_OPTIONS = [
     meaning:
       "How often a leader sends heartbeats. Choose at least the round-trip time between nodes.",
     danger:
-      "The interval must be at most a third of election-timeout and of leader-lease, so that two heartbeats may be lost. An interval above 200ms must be the same on all nodes, unless leader-lease is set. Shorter intervals use more CPU, especially with many Paxos groups.",
+      "The interval must be at most a third of election-timeout and of leader-lease. An interval above 200ms must be the same on all nodes, unless leader-lease is set. Shorter intervals use more CPU, especially with many Paxos groups.",
   },
   {
     name: "election-timeout",
@@ -233,7 +233,7 @@ export const CLUSTER_OPTIONS = [
     min: 50,
     max: 60_000,
     meaning:
-      "How long a leader may be silent before another node starts an election. Each node adds a random delay of up to two thirds of this timeout, to avoid simultaneous elections.",
+      "How long a leader may be silent before another node starts an election. Each node adds a random delay of up to two thirds of this timeout.",
     danger:
       "This timeout must be at least --leader-lease. Low values cause needless elections under load, and high values slow failover.",
   },
@@ -258,7 +258,7 @@ export const CLUSTER_OPTIONS = [
     min: MB,
     max: 4 * GB,
     meaning:
-      "Size of the send queue for each peer. When the queue is full, messages are dropped and resent later. An empty queue accepts a message of any size.",
+      "Size of the send queue for each peer. When it is full, messages are dropped and resent later.",
     danger: "A larger queue uses more memory when a peer stalls.",
   },
 ] as const satisfies readonly Option[];

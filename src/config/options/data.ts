@@ -23,7 +23,7 @@ export const DATA_OPTIONS = [
     min: 1,
     max: GROUPS_MAX,
     meaning:
-      "Number of Paxos groups in a new cluster. Change it later with PAXOS.GROUPS. A joining node needs the original value, and a restarting node accepts no other.",
+      "Number of Paxos groups in a new cluster. Change the number later with PAXOS.GROUPS, but keep the original value here, also on joining nodes.",
     danger: "More groups increase CPU time per lock operation.",
   },
   {
@@ -32,7 +32,7 @@ export const DATA_OPTIONS = [
     ...YES_OR_NO,
     default: true,
     meaning:
-      "Allows commands, scripts and transactions whose keys span groups, by moving their hash slots into one group. If set to no, they fail with CROSSSLOT.",
+      "Allows commands, scripts and transactions whose keys span groups, by moving their hash slots into one group. With no, they fail with CROSSSLOT.",
     danger: "Multi-key commands on unrelated keys can eventually gather all hash slots in group 0.",
   },
   {
@@ -65,7 +65,7 @@ export const DATA_OPTIONS = [
     default: "",
     lengthMax: CLUSTER_ID_LENGTH_MAX,
     meaning:
-      "Cluster name. A node rejects data directories and peers with another name. Nodes that leave in a split accept the old and the new name here.",
+      "Cluster name. A node rejects data directories and peers with another name. After a split, the leaving nodes may keep the old name here.",
     zero: `empty: "${DEFAULT_CLUSTER_ID}" for a node with --peers. A standalone node generates a name at its first start`,
     danger: "Give clusters on the same network different names.",
   },

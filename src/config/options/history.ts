@@ -69,7 +69,7 @@ export const HISTORY_OPTIONS = [
     placeholder: "form",
     default: "names",
     meaning:
-      "How history stores owners. With names, the owners of LOCK.* commands are text, and the values of keys are SHA-256 digests. The other forms apply to both.",
+      "How history stores owners. With names, the owners of LOCK.* commands are text, and the values of keys are SHA-256 digests. With digest, all owners are digests.",
     danger:
       "With text, the sinks store the value of every recorded key, such as sessions and API keys. Use the same value on all nodes.",
   },
@@ -90,7 +90,6 @@ export const HISTORY_OPTIONS = [
     max: 4 * GB,
     meaning:
       "Memory for events that a sink has not stored yet, divided evenly among the groups. An event takes about 100 bytes. A full buffer drops its oldest events. If nodes disagree, the smallest size applies.",
-    danger:
-      "It limits the database outage that history survives, and adds to each node's memory use.",
+    danger: "A larger buffer bridges a longer database outage, but uses memory on every node.",
   },
 ] as const satisfies readonly Option[];

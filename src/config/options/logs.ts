@@ -75,8 +75,7 @@ export const LOGS_OPTIONS = [
     placeholder: "format",
     default: "auto",
     choices: LOG_FORMATS,
-    meaning:
-      "Log format. The value auto writes human-readable lines to a terminal, and JSON otherwise.",
+    meaning: "Log format. With auto, a terminal gets readable lines, and anything else JSON.",
     danger: "Log collectors need json.",
   },
   {
@@ -95,11 +94,10 @@ export const LOGS_OPTIONS = [
     syntax: keyPatterns(16 * KB),
     placeholder: "patterns",
     default: "",
-    meaning:
-      "Glob patterns by which the lock statistics group names; the first match applies. The metrics show them as labels even to a user that cannot read their keys.",
-    zero: "empty: such a user sees [hidden]",
+    meaning: "Glob patterns by which the lock statistics group names; the first match applies.",
+    zero: "empty: the metrics show [hidden] to a user without that access",
     danger:
-      "Everyone who can read the metrics sees these patterns. Use the same list on all nodes.",
+      "Everyone who can read the metrics sees these patterns, even without access to their keys. Use the same list on all nodes.",
   },
   {
     name: "otlp-endpoint",
