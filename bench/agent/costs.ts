@@ -38,15 +38,15 @@ export async function measureSaturation(run: AgentRun): Promise<void> {
       (await runPairs({ ports, connections: CONNECTIONS, pipeline, forMs })).failed;
     await saturate(nodes)();
     await withAgents([{ nodes }, { nodes }, { nodes }], async (agents) => {
-      const moves = (): number => agents.flatMap((agent) => agent.moves).length;
+      const switches = (): number => agents.flatMap((agent) => agent.switches).length;
       const ports = agents.map(({ port }) => port);
       for (let round = 0; round < rounds; round += 1) {
-        const before = moves();
+        const before = switches();
         const [direct, failed] = await inOrder(round, saturate(nodes), saturate(ports));
         record("saturated, direct: failed pairs", direct, "count");
         record("saturated, three agents: failed pairs", failed, "count");
         record("saturated, three agents: additional failed pairs", failed - direct, "count", 0);
-        record("saturated, three agents: moves", moves() - before, "count");
+        record("saturated, three agents: switches", switches() - before, "count");
       }
     });
   });

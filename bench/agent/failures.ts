@@ -80,8 +80,9 @@ async function resumeOnce(
       clients.push(...(await Promise.all(opened)));
     }
     await increment(1);
-    const moved = agents.find(({ nodePort }) => nodePort !== victim.port);
-    if (moved !== undefined) throw new Error(`an agent has ${moved.moves.at(-1)}, before the kill`);
+    const switched = agents.find(({ nodePort }) => nodePort !== victim.port);
+    if (switched !== undefined)
+      throw new Error(`an agent has ${switched.switches.at(-1)}, before the kill`);
     const startMs = performance.now();
     victim.signal("SIGKILL");
     await increment(2);

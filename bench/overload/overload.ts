@@ -77,7 +77,7 @@ export async function measureOverload(run: CapacityRun): Promise<OverloadReport>
   const capacity = await saturate("capacity", capacityMs);
   if (capacity.served === 0) throw new Error("no lock was granted");
   const offered = Math.round(LOAD_FACTOR * capacity.served);
-  const movesBefore = agent.moves.length;
+  const switchesBefore = agent.switches.length;
   const periods: Period[] = [];
   flood.offer({ lock: "Lua", rate: offered });
   for (let number = 1; number <= count; number += 1)
@@ -90,7 +90,7 @@ export async function measureOverload(run: CapacityRun): Promise<OverloadReport>
   return {
     offered,
     isAtLeader: node === (await testbed.leader()),
-    switches: agent.moves.length - movesBefore,
+    switches: agent.switches.length - switchesBefore,
     capacity,
     periods,
     holders: await holders.results(),

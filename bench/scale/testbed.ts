@@ -76,7 +76,7 @@ export class Testbed {
     return cluster;
   }
 
-  /** Starts an agent that knows only one node, so that it never moves. Returns its port. */
+  /** Starts an agent that knows only one node, so that it never switches. Returns its port. */
   async agent(nodePort: number): Promise<number> {
     const agent = new AgentProcess({ nodes: [nodePort] }, await freePort());
     this.#cleanUps.push(async () => agent.end("SIGKILL"));

@@ -122,7 +122,7 @@ export interface RestampFrame extends OnStream {
 }
 
 /**
- * From a node: asks the agent not to move the stream until the command that ends at `offset` is answered. The agent
+ * From a node: asks the agent not to switch the stream until the command that ends at `offset` is answered. The agent
  * agrees by returning the frame.
  */
 export interface TieFrame extends OnStream {
@@ -158,7 +158,7 @@ export interface ReportFrame {
   readonly kind: "report";
   readonly report: SelfReport;
   readonly login: Login | null;
-  /** Present if the agent sends `report-moved` before it closes the link or stops. */
+  /** Present if the agent sends `report-withdrawn` before it closes the link or stops. */
   readonly saysGoodbye?: true;
   /** The logins that the application has made itself. Absent if there are none. */
   readonly clientLogins?: readonly Login[];
@@ -184,7 +184,7 @@ export type AgentFrame =
   | (OnStream & { readonly kind: "leave" })
   | ReportFrame
   /** The agent now reports to another node, or is stopping. */
-  | { readonly kind: "report-moved" }
+  | { readonly kind: "report-withdrawn" }
   /** Selects the interval of heartbeats. The agent watches a link while it expects messages or late replies there. */
   | { readonly kind: "watch"; readonly isWatched: boolean }
   /** Requests a `nodes` frame, and another after each change. */
@@ -313,7 +313,7 @@ const CODES = {
   heartbeat: 20,
   watch: 21,
   report: 22,
-  "report-moved": 23,
+  "report-withdrawn": 23,
   leaderless: 30,
   tie: 14,
   follow: 11,
@@ -388,7 +388,7 @@ export function writeFrame(writer: ByteWriter, frame: AgentFrame | NodeFrame): v
     case "follow":
     case "end":
     case "leave":
-    case "report-moved":
+    case "report-withdrawn":
       break;
     case "probe":
       writer.u8(Number(frame.isUrgent));
@@ -516,7 +516,7 @@ export function requestOf(body: Uint8Array): "status" | { readonly opens: number
 function readAgentFrame(reader: ByteReader): AgentFrame | null {
   const code = reader.u8();
   if (code === CODES.report) return readReport(reader);
-  if (code === CODES["report-moved"]) return { kind: "report-moved" };
+  if (code === CODES["report-withdrawn"]) return { kind: "report-withdrawn" };
   if (code === CODES.watch) return { kind: "watch", isWatched: readFlag(reader) };
   if (code === CODES.cancel) return readCancel(reader);
   if (code === CODES.follow) return { kind: "follow" };

@@ -1,7 +1,7 @@
 /**
  * Decides when streams should leave a link. An overloaded node looks like a frozen one, so a link is left only for one
  * that does better at the same time. Each false alarm makes the agent more patient, and so does a node's report that it
- * is busy, because a move would add the unanswered commands to the cluster's work a second time.
+ * is busy, because a switch would add the unanswered commands to the cluster's work a second time.
  */
 import type { Millis } from "../base/ids.ts";
 import type { NodeLink, LinkedStream } from "./link.ts";
@@ -19,13 +19,15 @@ const PATIENCE_FACTOR_MAX = 8;
 /** The patience with a busy node. Redisson gives up on a request after three seconds. */
 const BUSY_PATIENCE_MS: Millis = 2_000;
 
-/** A move was a false alarm if its link works again within this time. */
+/** A switch was a false alarm if its link works again within this time. */
 const FALSE_ALARM_MS: Millis = 1_000;
 
 /** The patience is halved after this long without a false alarm. */
 const CALM_MS: Millis = 30_000;
 
-/** After an election, the nodes find the new leader at slightly different times. A shorter lead is no reason to move. */
+/**
+ * After an election, the nodes find the new leader at slightly different times. A shorter lead is no reason to switch.
+ */
 const LEAD_MS: Millis = 75;
 
 export type Trouble = "silent" | "stalled" | "unready";
@@ -67,7 +69,7 @@ export class Judge {
     return this.responds(link, nowMs) && (link.status?.stalledMs ?? 0) < this.#patienceMs(link) / 2;
   }
 
-  /** Returns the link to which the streams of `link` should move now, or null. Call it on every tick. */
+  /** Returns the link to which the streams of `link` should switch now, or null. Call it on every tick. */
   better<Other extends AnyLink>(
     link: AnyLink,
     others: readonly Other[],
@@ -96,7 +98,7 @@ export class Judge {
   }
 
   left(link: AnyLink, nowMs: Millis): void {
-    // The previous move has not helped.
+    // The previous switch has not helped.
     if (this.#suspect !== null) this.#doublePatience(nowMs);
     this.#suspect = { link, untilMs: nowMs + FALSE_ALARM_MS };
   }

@@ -10,7 +10,7 @@ const DELAY_MS = { least: 10_000, most: { nearer: 20_000, equal: 60_000 } };
 const START_MS: Millis = 10_000;
 
 export class Return<Each extends Pick<NodeLink<LinkedStream>, "distance">> {
-  /** A move disturbs nothing until the agent has had a stream. */
+  /** A switch disturbs nothing until the agent has had a stream. */
   hasStreams = false;
   readonly #random: () => number;
   /** The current link, and those that the agent has left because of a fault. */
@@ -23,7 +23,9 @@ export class Return<Each extends Pick<NodeLink<LinkedStream>, "distance">> {
     this.#random = random;
   }
 
-  /** Returns the move that is due, or null. Call it on every tick, with the working links in the order of preference. */
+  /**
+   * Returns the switch that is due, or null. Call it on every tick, with the working links in the order of preference.
+   */
   due(
     current: Each | null,
     working: readonly Each[],

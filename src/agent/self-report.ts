@@ -13,7 +13,7 @@ const NODES_MAX = 16;
 const NUMBER_MAX = 2 ** 40;
 
 export interface SelfReport {
-  /** Random. It identifies an agent that two nodes list during a move. */
+  /** Random. It identifies an agent that two nodes list during a switch. */
   readonly id: string;
   readonly host: string;
   readonly version: string;

@@ -9,7 +9,7 @@ import type { Plan } from "./plan.ts";
 import { help } from "./plans.ts";
 import type { ServerPort } from "./server-port.ts";
 import type { Session } from "./session.ts";
-import type { MoveKind, Restriction, Trait } from "./traits.ts";
+import type { SwitchKind, Restriction, Trait } from "./traits.ts";
 
 /**
  * A command or subcommand: its metadata and its handlers. A handler is called only if the arity is correct. `args[0]`
@@ -43,13 +43,13 @@ export interface Planned {
   /** Plans a command that needs the session, the server or several groups. It takes precedence over `run` and `parse`. */
   readonly plan: (args: readonly string[], session: Session, server: ServerPort) => Plan;
   /** A function is called only if the arity is correct. */
-  readonly onMove: MoveKind | ((args: readonly string[]) => MoveKind);
+  readonly onSwitch: SwitchKind | ((args: readonly string[]) => SwitchKind);
 }
 
 /** A command without a plan is one operation on keys of the caller's database: it is `plain`, and tenants may run it. */
 interface Unplanned {
   readonly plan?: undefined;
-  readonly onMove?: undefined;
+  readonly onSwitch?: undefined;
 }
 
 export type Parsed = Operation | ErrorReply | RefusedIfPresent;
@@ -85,7 +85,7 @@ export function helpSubcommand(
   return {
     name: `${parent}|help`,
     arity: 2,
-    onMove: "plain",
+    onSwitch: "plain",
     flags: ["loading", "stale"],
     summary: "Prints the subcommands",
     complexity: "O(1)",

@@ -17,7 +17,7 @@
  * last three kinds are *named waits*. If the agent or the cluster is too old for them, a lock request is `pinning`, and
  * any other wait depends on its node until it is answered.
  */
-export type MoveKind =
+export type SwitchKind =
   | "plain"
   | "setting"
   | "unrepeatable"

@@ -9,8 +9,11 @@ interface SessionRequest {
   abandon(): void;
   /** Called when the connection has closed but the client may still resume the session. */
   gone(): void;
-  /** Called for a named wait when its stream may continue on another node. Unless it `isMoving`, its agent may have failed. */
-  leave(isMoving: boolean): void;
+  /**
+   * Called for a named wait when its stream may continue on another node. Unless it `isSwitching`, its agent may have
+   * failed.
+   */
+  leave(isSwitching: boolean): void;
   /** Called for a named wait whose client has received an error before the group has replied. */
   failedInFlight(): void;
   /** Runs `task` once the client has the reply to any grant of `key` that this request has received by now. */

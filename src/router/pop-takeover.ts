@@ -1,6 +1,6 @@
 /**
- * Waits for another node to take over a blocking pop whose stream is moving. Elements skip a suspended pop, so the pop
- * stays active meanwhile, and an element goes into its receipt.
+ * Waits for another node to take over a blocking pop whose stream is switching. Elements skip a suspended pop, so the
+ * pop stays active meanwhile, and an element goes into its receipt.
  */
 import type { Millis } from "../base/ids.ts";
 import { keySlot } from "../base/slots/key-slots.ts";

@@ -248,7 +248,7 @@ export class Server {
         this.#quota.closed(connection.session.id);
         this.#connections.delete(connection.session.id);
         const { session, stream } = connection;
-        const hasLeft = session.usesData && stream?.departure !== "moving";
+        const hasLeft = session.usesData && stream?.departure !== "switching";
         this.addresses.closed(session.address, hasLeft ? this.#clock.monotonicMs() : null);
       },
     };

@@ -11,7 +11,7 @@ export const FAVOUR = record({ decidedBy: integer, nodes: list(integer) });
 export const favourSpec = adminCommand({
   name: "paxos.favour",
   arity: 2,
-  onMove: "tied",
+  onSwitch: "tied",
   arguments: [NODE_ID],
   summary: "Adds a node to the preferred leaders",
   complexity: "O(1)",

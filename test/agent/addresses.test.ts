@@ -80,7 +80,7 @@ suite("agent: one address", (test) => {
     }
   });
 
-  test("an address with only one node is dialled ever more rarely, and no stream moves", () => {
+  test("an address with only one node is dialled ever more rarely, and no stream switches", () => {
     const cluster = new FakeCluster(1);
     let dials = 0;
     cluster.balance = () => ((dials += 1), cluster.node("node0"));
@@ -219,7 +219,8 @@ suite("agent: following the nodes", (test) => {
 
     assert.not(client.isClosed);
     assert.ok(
-      restarted.core.isReady && restarted.moves.every(({ to }) => addressesOf(second).includes(to)),
+      restarted.core.isReady &&
+        restarted.switches.every(({ to }) => addressesOf(second).includes(to)),
     );
   });
 

@@ -28,7 +28,7 @@ function pauseOf({ cluster, agent, client }: ReturnType<typeof started>, frozenM
   return ms;
 }
 
-suite("agent: moving", (test) => {
+suite("agent: switching", (test) => {
   test("agents spread over the nodes, and return gradually to a restarted one", () => {
     const cluster = new FakeCluster();
     const agents = Array.from(
@@ -56,7 +56,7 @@ suite("agent: moving", (test) => {
     assert.equal(cluster.nodes.map(count), before);
   });
 
-  test("a move avoids a node that has just restarted, because it lacks recent messages", () => {
+  test("a switch avoids a node that has just restarted, because it lacks recent messages", () => {
     const cluster = new FakeCluster();
     const agents = Array.from(
       { length: 24 },
@@ -68,7 +68,7 @@ suite("agent: moving", (test) => {
       cluster.node("node2"),
     ];
     cluster.pass(3_000);
-    const moving = agents.filter((agent) => agent.node === failing);
+    const switching = agents.filter((agent) => agent.node === failing);
     for (const agent of agents) agent.connect("a");
     restarted.kill();
     cluster.pass(50);
@@ -78,8 +78,8 @@ suite("agent: moving", (test) => {
     failing.kill();
     cluster.pass(100);
 
-    assert.ok(moving.length >= 4);
-    assert.ok(moving.every((agent) => agent.node === other));
+    assert.ok(switching.length >= 4);
+    assert.ok(switching.every((agent) => agent.node === other));
   });
 
   test("each false alarm doubles the patience up to a limit, and calm restores it", () => {
@@ -98,16 +98,16 @@ suite("agent: moving", (test) => {
 
   test("a node that reports a burst gets time to apply it, but only that once", () => {
     const scene = started();
-    const { length } = scene.agent.moves;
+    const { length } = scene.agent.switches;
     scene.agent.node.reportBusy(6);
     pauseOf(scene, 900);
-    assert.is(scene.agent.moves.length, length);
+    assert.is(scene.agent.switches.length, length);
 
     scene.cluster.pass(2_000);
     assert.ok(pauseOf(scene, 2_000) < 400);
   });
 
-  test("large unanswered requests do not delay a move", () => {
+  test("large unanswered requests do not delay a switch", () => {
     const scene = started();
     scene.agent.connect("b".repeat(200_000));
 
@@ -148,9 +148,9 @@ suite("agent: moving", (test) => {
     assert.is.not(agent.node, node);
   });
 
-  test("a move that has not helped doubles the patience", () => {
+  test("a switch that has not helped doubles the patience", () => {
     const { cluster, agent, client } = started(undefined, 5);
-    for (let moves = 0; moves < 2; moves += 1) {
+    for (let switches = 0; switches < 2; switches += 1) {
       agent.node.freeze(2_000);
       client.send("b");
       cluster.pass(400);
@@ -162,17 +162,17 @@ suite("agent: moving", (test) => {
 
   test("the agent stays while no other node does better", () => {
     const { cluster, agent, client } = started();
-    const { length } = agent.moves;
+    const { length } = agent.switches;
     for (const node of cluster.nodes) node.freeze(2_000);
     client.send("b");
     cluster.pass(2_100);
     for (const node of cluster.nodes) node.become({ stalledMs: 1_000 });
     cluster.pass(3_000);
 
-    assert.equal([agent.moves.length, client.received], [length, "ab"]);
+    assert.equal([agent.switches.length, client.received], [length, "ab"]);
   });
 
-  test("an election causes no move to a new link, whose node has only begun to wait", () => {
+  test("an election causes no switch to a new link, whose node has only begun to wait", () => {
     for (let phaseMs = 0; phaseMs < 50; phaseMs += 5) {
       const { cluster, agent, client } = started(undefined, 4);
       const { node } = agent;
@@ -191,15 +191,15 @@ suite("agent: moving", (test) => {
     }
   });
 
-  test("a pause of the agent itself causes no move", () => {
+  test("a pause of the agent itself causes no switch", () => {
     const { cluster, agent, client } = started();
-    const { length } = agent.moves;
+    const { length } = agent.switches;
     client.send("b");
     cluster.pass(0.1);
     agent.process.pause(8_000_000);
     cluster.pass(9_000);
 
-    assert.equal([agent.moves.length, client.received, client.isClosed], [length, "ab", false]);
+    assert.equal([agent.switches.length, client.received, client.isClosed], [length, "ab", false]);
   });
 
   test("a subscriber that sends nothing leaves a frozen node within half a second", () => {
@@ -300,7 +300,7 @@ suite("agent: unusable nodes", (test) => {
 });
 
 suite("agent: stopping", (test) => {
-  test("the outstanding replies are delivered first, even across a move", () => {
+  test("the outstanding replies are delivered first, even across a switch", () => {
     const { cluster, agent, client } = started();
     let stops = 0;
     agent.node.freeze(3_000);

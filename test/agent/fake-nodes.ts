@@ -310,13 +310,13 @@ export class VirtualAgent {
     );
   }
 
-  get moves(): Extract<AgentEvent, { kind: "moved" }>[] {
-    return this.log.filter((event) => event.kind === "moved");
+  get switches(): Extract<AgentEvent, { kind: "switched" }>[] {
+    return this.log.filter((event) => event.kind === "switched");
   }
 
   /** The node for new connections. */
   get node(): FakeNode {
-    return this.#cluster.node(this.moves.at(-1)?.to);
+    return this.#cluster.node(this.switches.at(-1)?.to);
   }
 
   /** Opens a connection, and sends `text` on it. */

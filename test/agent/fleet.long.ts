@@ -117,7 +117,7 @@ suite("agent/fleet", (test) => {
     assert.is(isBlocked(), false);
   });
 
-  test("one node lists an agent, also after a move, until the agent stops", () => {
+  test("one node lists an agent, also after a switch, until the agent stops", () => {
     const scene = new Scene();
     const agent = scene.startAgent("web-1", NODES, BILLING);
     scene.call(agent.connect(), "SUBSCRIBE news");

@@ -12,8 +12,8 @@ function started(roundTripsMs: readonly number[], count = 6) {
   const agents = Array.from({ length: count }, (_, at) => new VirtualAgent(cluster, `agent ${at}`));
   const clients = agents.map((agent) => agent.connect("a"));
   const used = (): number[] => [...new Set(agents.map(({ node }) => node.id - 1))].sort();
-  const moves = (): number => agents.flatMap((agent) => agent.moves).length;
-  return { cluster, agents, clients, used, moves, first: cluster.node("node0") };
+  const switches = (): number => agents.flatMap((agent) => agent.switches).length;
+  return { cluster, agents, clients, used, switches, first: cluster.node("node0") };
 }
 
 const times = (count: number, ms: number): number[] => Array.from({ length: count }, () => ms);
@@ -42,11 +42,11 @@ suite("agent: the nearest node", (test) => {
     const agents = times(9, 0).map((_, at) => new VirtualAgent(cluster, `agent ${at}`));
     cluster.pass(3_000);
 
-    for (const { moves } of agents) assert.equal(moves.map(({ to }) => to).join(), "node0");
+    for (const { switches } of agents) assert.equal(switches.map(({ to }) => to).join(), "node0");
   });
 
   test("a near node that is busy for most of the time is found, and kept", () => {
-    const { cluster, used, moves, first } = started([0.2, 2, 2]);
+    const { cluster, used, switches, first } = started([0.2, 2, 2]);
     const random = new Prng("busy");
     const work = (forMs: number): void => {
       for (const endMs = cluster.events.nowMs + forMs; cluster.events.nowMs < endMs;) {
@@ -56,10 +56,10 @@ suite("agent: the nearest node", (test) => {
       }
     };
     work(3_000);
-    const early = [used(), moves()];
+    const early = [used(), switches()];
     work(70_000);
 
-    assert.equal(early, [[0], moves()]);
+    assert.equal(early, [[0], switches()]);
   });
 
   test("agents spread over the nodes that are about equally near", () => {
@@ -76,9 +76,9 @@ suite("agent: the nearest node", (test) => {
 
   for (const size of [3, 7]) {
     test(`agents take the next nearest of ${size} nodes during a restart, and return once`, () => {
-      const { cluster, used, moves, first } = started([0.2, 2, ...times(size - 2, 30)], 3);
+      const { cluster, used, switches, first } = started([0.2, 2, ...times(size - 2, 30)], 3);
       cluster.pass(11_000);
-      const before = moves();
+      const before = switches();
       restart(cluster, first);
       cluster.pass(9_000);
       // An agent ends its search at a near node, so it may not know the next nearest one yet.
@@ -86,20 +86,20 @@ suite("agent: the nearest node", (test) => {
       assert.not(used().includes(0));
       cluster.pass(15_000);
 
-      assert.equal([used(), moves()], [[0], before + 2 * 3]);
+      assert.equal([used(), switches()], [[0], before + 2 * 3]);
     });
   }
 
   test("a near node that keeps failing gets no agent back", () => {
-    const { cluster, moves, first } = started([0.2, 2, 2], 3);
+    const { cluster, switches, first } = started([0.2, 2, 2], 3);
     cluster.pass(11_000);
-    const before = moves();
+    const before = switches();
     for (let round = 0; round < 5; round += 1) {
       restart(cluster, first);
       cluster.pass(8_000);
     }
 
-    assert.is(moves(), before + 3);
+    assert.is(switches(), before + 3);
   });
 
   test("the one near node of 15 is found, and only three links remain", () => {
@@ -147,15 +147,15 @@ suite("agent: the nearest node", (test) => {
     for (const { received } of clients) assert.is(received, "ab");
   });
 
-  test("a distance that varies around the margin moves an agent at most once, and a longer route is noticed", () => {
+  test("a distance that varies around the margin switches an agent at most once, and a longer route is noticed", () => {
     const { cluster, agents, used, first } = started([10, 12.5], 3);
     cluster.pass(65_000);
-    const before = agents.map(({ moves }) => moves.length);
+    const before = agents.map(({ switches }) => switches.length);
     for (const roundTripMs of [13.5, 12.5, 13.5]) {
       cluster.node("node1").roundTripMs = roundTripMs;
       cluster.pass(700_000);
     }
-    const added = agents.map(({ moves }, index) => moves.length - (before[index] ?? 0));
+    const added = agents.map(({ switches }, index) => switches.length - (before[index] ?? 0));
     assert.equal([Math.max(...added), used()], [1, [0]]);
 
     first.roundTripMs = 40;

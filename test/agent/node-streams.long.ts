@@ -65,7 +65,7 @@ suite("streams on a simulated node", (test) => {
     }
   });
 
-  test("a RESET that fails keeps the connection's login across a move", () => {
+  test("a RESET that fails keeps the connection's login across a switch", () => {
     const node = new TestNode();
     node.run(ADD_ANN);
     const first = node.run("AUTH ann secret", "RESET now");
@@ -75,7 +75,7 @@ suite("streams on a simulated node", (test) => {
     assert.is(second.text, "$3\r\nann\r\n");
   });
 
-  test("a refused SELECT restricts the connection after a move, until one succeeds", () => {
+  test("a refused SELECT restricts the connection after a switch, until one succeeds", () => {
     const node = new TestNode();
     for (const command of ["TENANT SET shop", `${ADD_ANN} tenant=shop`]) {
       node.run(command);
@@ -237,7 +237,7 @@ suite("streams on a simulated node", (test) => {
     assert.is(second.text, encodeCommand(["message", "c", "three"]));
   });
 
-  test("a node without an earlier link has the messages that a moving subscriber has missed", () => {
+  test("a node without an earlier link has the messages that a switching subscriber has missed", () => {
     const node = new TestNode(3);
     const first = node.run("SUBSCRIBE c");
     node.pass(4_000);

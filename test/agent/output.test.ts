@@ -101,7 +101,7 @@ suite("agent: output", (test) => {
     stream.read();
   });
 
-  test("a large reply puts one window on the link, and a move leaves nothing of it behind", () => {
+  test("a large reply puts one window on the link, and a switch leaves nothing of it behind", () => {
     const stream = connected();
     stream.send(LARGE);
     assert.is(stream.inTransit.length, Math.ceil(WINDOW_BYTES / PART_BYTES_MAX));

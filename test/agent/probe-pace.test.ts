@@ -50,15 +50,15 @@ suite("agent/probe-pace", (test) => {
     assert.is(client.received, "GET");
   });
 
-  test("a pause of the agent, or a short one of the node, moves no subscriber", () => {
+  test("a pause of the agent, or a short one of the node, switches no subscriber", () => {
     const { cluster, agent } = subscribed();
-    const moves = agent.moves.length;
+    const switches = agent.switches.length;
     for (let round = 0; round < 20; round += 1) {
       agent.process.pause(700_000);
       cluster.pass(1_010);
       agent.node.freeze(170);
       cluster.pass(1_000);
     }
-    assert.is(agent.moves.length, moves);
+    assert.is(agent.switches.length, switches);
   });
 });

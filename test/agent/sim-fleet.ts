@@ -157,7 +157,7 @@ export class SimFleet {
       random: () => random.next() / 2 ** 32,
       randomBytes: (count) => String(random.next()).padEnd(count, ".").slice(0, count),
       report: (event) => {
-        if (event.kind === "moved") agent.node = Number(event.to);
+        if (event.kind === "switched") agent.node = Number(event.to);
       },
       dial: (address, events) => {
         const server = this.#frontEnds.get(Number(address));

@@ -8,7 +8,7 @@ import type { NodeLink } from "../../src/agent/link.ts";
 import type { Pipe } from "../../src/agent/ports.ts";
 import type { StreamOwner } from "../../src/agent/stream.ts";
 import { Stream } from "../../src/agent/stream.ts";
-import type { MoveKind } from "../../src/commands/traits.ts";
+import type { SwitchKind } from "../../src/commands/traits.ts";
 import type {
   CommandFacts,
   Run,
@@ -29,14 +29,14 @@ export const KINDS = {
   F: "tied",
   L: "acquiring",
   P: "unrepeatable",
-} as const satisfies Record<string, MoveKind>;
+} as const satisfies Record<string, SwitchKind>;
 
 type Letter = keyof typeof KINDS;
 
 export interface Scene {
   readonly Progress: typeof StreamProgress;
   readonly pipeline: string;
-  readonly moves: number;
+  readonly switches: number;
 }
 
 /** One execution of a write. Its group finds the receipt of another copy only if both have the same `identity`. */
@@ -259,7 +259,7 @@ class ModelRun {
   }
 
   play(): void {
-    const { pipeline, moves } = this.scene;
+    const { pipeline, switches } = this.scene;
     const stream = this.#createStream();
     let [sent, mayClose] = [0, false];
     while (!this.#isClosed) {
@@ -267,16 +267,16 @@ class ModelRun {
       if (sent < pipeline.length) options.push("send");
       if ((this.#node?.frames.length ?? 0) > 0) options.push("deliver");
       if (options.length === 0) break;
-      const mayMove = this.#nodes <= moves;
-      if (mayMove && stream.hasRequests) options.push("move");
+      const maySwitch = this.#nodes <= switches;
+      if (maySwitch && stream.hasRequests) options.push("switch");
       // On the last node, the order of the agent's steps cannot affect another copy.
-      const step = options[mayMove ? this.choose(options.length) : 0] as string;
+      const step = options[maySwitch ? this.choose(options.length) : 0] as string;
       this.steps.push(step);
       if (step === "send") stream.data(Uint8Array.of((sent += 1)));
       else if (step === "deliver") this.#deliver(stream);
       else {
         mayClose ||= !stream.isResumable;
-        stream.move();
+        stream.switchNode();
       }
     }
     if (this.#isClosed ? !mayClose : stream.hasRequests)

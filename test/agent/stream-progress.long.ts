@@ -1,4 +1,6 @@
-/** Tries every short pipeline, with moves at every point, and with each node accepting or rejecting each redirect. */
+/**
+ * Tries every short pipeline, with switches at every point, and with each node accepting or rejecting each redirect.
+ */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
@@ -11,7 +13,7 @@ import { explore, KINDS } from "./stream-model.ts";
 
 const SOURCE = new URL("../../src/server/streams/stream-progress.ts", import.meta.url);
 
-/** With `ALL_SCHEDULES=1`, every pipeline gets two moves, which takes a few minutes. */
+/** With `ALL_SCHEDULES=1`, every pipeline gets two switches, which takes a few minutes. */
 const IS_COMPLETE = process.env["ALL_SCHEDULES"] === "1";
 
 /** `pipeline` saves the time of the search. */
@@ -35,7 +37,7 @@ const PLANTED_BUGS = [
     replace: "state.rejection",
   },
   {
-    title: "a stream moves while its resent commands are refused",
+    title: "a stream switches while its resent commands are refused",
     pipeline: "SW",
     find: "this.#unnamedThrough = Math.max(this.#unnamedThrough, through);",
     replace: "",
@@ -83,9 +85,9 @@ function pipelines(length: number): string[] {
 function* scenes(): Generator<Omit<Scene, "Progress">> {
   for (const pipeline of [1, 2, 3, 4].flatMap(pipelines)) {
     // A node refuses commands only behind SELECT or MULTI, and it takes a third node to run them again.
-    const isMovedTwice = IS_COMPLETE || pipeline.length < 4 || /^[SM][^F]*[WE]$/.test(pipeline);
-    const moves = isMovedTwice ? 2 : 1;
-    yield { pipeline, moves };
+    const isSwitchedTwice = IS_COMPLETE || pipeline.length < 4 || /^[SM][^F]*[WE]$/.test(pipeline);
+    const switches = isSwitchedTwice ? 2 : 1;
+    yield { pipeline, switches };
   }
 }
 

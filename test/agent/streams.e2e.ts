@@ -1,4 +1,7 @@
-/** Streams between a real agent and real nodes. Each move happens after the commands have run, and before their replies. */
+/**
+ * Streams between a real agent and real nodes. Each switch happens after the commands have run, and before their
+ * replies.
+ */
 import { once } from "node:events";
 import { connect } from "node:net";
 import * as assert from "uvu/assert";
@@ -44,7 +47,7 @@ interface Scene {
   readonly client: RespClient;
   /** Connected straight to a node. */
   readonly direct: RespClient;
-  /** Sends commands, waits until `hasRun`, and moves the stream before their replies arrive. */
+  /** Sends commands, waits until `hasRun`, and switches the stream before their replies arrive. */
   readonly across: (
     commands: readonly Command[],
     hasRun: () => Promise<boolean>,
@@ -159,7 +162,7 @@ suite("streams", (test) => {
       assert.is(await client.call("GET", "n"), "2");
     }));
 
-  test("WATCH notices a write from before the move", () =>
+  test("WATCH notices a write from before the switch", () =>
     scene(async ({ agent, client, direct }) => {
       const transaction = [["MULTI"], ["INCR", "k"], ["EXEC"]];
       for (const [key, expected] of [
@@ -212,7 +215,7 @@ suite("streams", (test) => {
       await Promise.all([client.untilClosed(), other.untilClosed()]);
     }));
 
-  test("a move invalidates a client's whole cache, and tracking continues", () =>
+  test("a switch invalidates a client's whole cache, and tracking continues", () =>
     scene(async ({ agent, client, direct }) => {
       await client.hello3();
       await client.pipeline([
@@ -259,18 +262,21 @@ suite("streams", (test) => {
       assert.is(await client.reply(), 2);
     }));
 
-  test("the agent's login applies after a move and after RESET, unless the client has its own", () =>
+  test("the agent's login applies after a switch and after RESET, unless the client has its own", () =>
     scene(async ({ agent, client, direct }) => {
       for (const name of ["first", "second"]) await addTenant(direct, name);
-      const whoAfterMove = async (): Promise<unknown> => {
+      const whoAfterSwitch = async (): Promise<unknown> => {
         await agent.losingReplies(async () => undefined);
         return client.call("ACL", "WHOAMI");
       };
-      assert.equal([await client.call("ACL", "WHOAMI"), await whoAfterMove()], ["first", "first"]);
+      assert.equal(
+        [await client.call("ACL", "WHOAMI"), await whoAfterSwitch()],
+        ["first", "first"],
+      );
       await client.call("AUTH", "second", "secret");
-      assert.equal([await whoAfterMove(), await whoAfterMove()], ["second", "second"]);
+      assert.equal([await whoAfterSwitch(), await whoAfterSwitch()], ["second", "second"]);
       assert.equal(await client.pipeline([["RESET"], ["ACL", "WHOAMI"]]), ["RESET", "first"]);
-      assert.is(await whoAfterMove(), "first");
+      assert.is(await whoAfterSwitch(), "first");
     }, "first"));
 
   test("no command runs after the agent's login has failed", () =>
@@ -315,7 +321,7 @@ suite("streams", (test) => {
       );
     }));
 
-  test("a client that closes its side gets its replies, also across a move", () =>
+  test("a client that closes its side gets its replies, also across a switch", () =>
     scene(async ({ agent, client, direct }) => {
       await agent.losingReplies(async () => {
         void client.send(encodeCommand(["INCR", "n"]));

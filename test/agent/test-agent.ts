@@ -27,7 +27,7 @@ export async function withTestAgent(
   let isDeaf = false;
   let greetings = 0;
   let ticks = 0;
-  // The agent's time passes only while it has no node, so that a busy machine causes no move of its own.
+  // The agent's time passes only while it has no node, so that a busy machine causes no switch of its own.
   let hasNode = (): boolean => false;
   let [nowMs, readAtMs] = [0, performance.now()];
   const monotonicMs = (): number => {

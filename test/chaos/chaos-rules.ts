@@ -83,7 +83,7 @@ function summary({ cluster, agents, load, history, resource }: Trial): void {
     `summary: ${cluster.nodes.length} nodes: ${answered} operations done, ${refused} refused, ` +
       `${unknown} unknown (${why.replaceAll(/\.(?=,|$)/g, "")})`,
   );
-  console.log(`summary: ${agents.flatMap(({ moves }) => moves).length} moves of agents`);
+  console.log(`summary: ${agents.flatMap(({ switches }) => switches).length} switches of agents`);
   console.log(
     `summary: locks taken: ${ioredis} ioredis, ${redlock4} redlock 4, ${redlock5} redlock 5; ` +
       `${load.extensions} extended, ${load.deaths} holders died; guarded resource: ` +

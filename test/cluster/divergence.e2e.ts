@@ -90,7 +90,7 @@ suite(
         }),
       ));
 
-    test("a quarantined node gives up its bound locks and serves no revoked user, and an agent's subscriber moves", () =>
+    test("a quarantined node gives up its bound locks and serves no revoked user, and an agent's subscriber switches", () =>
       withPlantedBug(SKIPS_TOKENS, (root) =>
         withPaxlockCluster({ args: ["--groups", "2"] }, async (cluster) => {
           const [bad, good] = [cluster.node(1), cluster.node(2)];

@@ -183,7 +183,7 @@ suite("server/contained-bugs", (test) => {
 
   test("a bug in the parsing that only streams need closes the stream", () => {
     const scene = new Scene();
-    withBug([specOf("lock.acquire"), "onMove"], () => {
+    withBug([specOf("lock.acquire"), "onSwitch"], () => {
       const link = scene.node.run("PING", `LOCK.ACQUIRE job ${POISON} 1000`);
       assert.is(link.text, `+PONG\r\n${NOT_PARSED}`);
       assertEnded(link);

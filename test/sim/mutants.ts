@@ -2052,7 +2052,10 @@ export const MUTANTS: readonly Mutant[] = [
     file: "server/streams/stream-progress.ts",
     find: "if (offset <= this.#startedThrough)",
     replace: "if (false)",
-    scenario: { file: "agent/moved-commands.long.ts", title: "may have started never runs again" },
+    scenario: {
+      file: "agent/switched-commands.long.ts",
+      title: "may have started never runs again",
+    },
   },
   {
     title: "an agent resumes a stream that is tied to its node [S8]",
@@ -2088,7 +2091,7 @@ export const MUTANTS: readonly Mutant[] = [
     flags: AGENTS,
   },
   {
-    title: "an element skips a pop whose stream is moving",
+    title: "an element skips a pop whose stream is switching",
     file: "router/wait-undo.ts",
     find: "{ prepare, done }",
     replace: "{ done }",
@@ -2152,7 +2155,7 @@ export const MUTANTS: readonly Mutant[] = [
     flags: DELAYS,
   },
   {
-    title: "a false alarm moves a tied stream [S6]",
+    title: "a false alarm switches a tied stream [S6]",
     file: "agent/stream.ts",
     find: "this.#answered >= this.#tiedThrough && ",
     replace: "",
@@ -2209,7 +2212,7 @@ export const MUTANTS: readonly Mutant[] = [
     scenario: { file: "agent/room.test.ts", title: "a resent command stays resent" },
   },
   {
-    title: "a moved stream forgets its refused SELECT",
+    title: "a switched stream forgets its refused SELECT",
     file: "server/streams/stream-state.ts",
     find: "if (session.isSelectRefused) versions.push(SELECT_REFUSED);",
     replace: "",

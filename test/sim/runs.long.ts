@@ -66,7 +66,7 @@ suite(
 
     for (const [seed, title] of [
       ["agents-579", "an agent stays with its cluster when a split takes all its linked nodes"],
-      ["agents-347", "large unanswered requests do not delay a move"],
+      ["agents-347", "large unanswered requests do not delay a switch"],
       ["agents-857", "a backup includes the groups that are opened while it is taken"],
       ["jan3x2-45", "a stopping leader serves its group while it waits to undo a grant"],
       ["agents-1905", "messages continue while the host of their feed restarts"],

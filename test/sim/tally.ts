@@ -59,7 +59,7 @@ export const OF_AGENTS = [
   "agent transactions",
   "agent messages",
   "agent elements",
-  "agent moves",
+  "agent switches",
   "agent connections closed",
 ] as const;
 

@@ -86,7 +86,7 @@ suite("statistics/cluster", (test) => {
 
     former.core.lockStatistics.watch.connectionOf = () => 20_000;
     assert.is(report()?.holder?.closedAgoMs, 20_000);
-    // An agent has moved the connection.
+    // An agent has switched the connection.
     leader.core.lockStatistics.watch.connectionOf = () => "open";
     assert.is(report()?.holder?.closedAgoMs, null);
   });

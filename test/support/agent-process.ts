@@ -44,9 +44,9 @@ export class AgentProcess extends ManagedProcess {
     return last === undefined ? null : Number(last[1]);
   }
 
-  /** One message for each move to another node. */
-  get moves(): string[] {
-    return this.stdout.match(/(?<="msg":")moved from [^"]*/g) ?? [];
+  /** One message for each switch to another node. */
+  get switches(): string[] {
+    return this.stdout.match(/(?<="msg":")switched from [^"]*/g) ?? [];
   }
 
   /** The messages about connections of the application that the agent has closed. */

@@ -105,7 +105,7 @@ export const USER_LIMITS: ReadonlyMap<string, readonly LimitRow[]> = new Map<str
       "RECEIPT_KEPT_MS",
       "RECEIPT_REPLY_BYTES_MAX",
       "RECEIPT_WAIT_REPLY_BYTES_MAX",
-      "WAIT_MOVE_GRACE_MS",
+      "WAIT_SWITCH_GRACE_MS",
     ],
   ],
   [

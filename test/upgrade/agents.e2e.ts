@@ -1,4 +1,6 @@
-/** Agents and connectors of this build and of the previous release work with the nodes of both, and move between them. */
+/**
+ * Agents and connectors of this build and of the previous release work with the nodes of both, and switch between them.
+ */
 // runner: online (installs the packages of an earlier release)
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
@@ -21,7 +23,7 @@ const RELINK_MS = 1_500;
 /** Larger than a stream's window. */
 const LARGE = "x".repeat(600_000);
 
-/** Counts on one connection, in a database that a move must restore, and receives each count on another. */
+/** Counts on one connection, in a database that a switch must restore, and receives each count on another. */
 class Application {
   readonly #name: string;
   readonly #redis: Redis;

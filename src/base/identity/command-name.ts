@@ -16,7 +16,7 @@ export interface CommandName {
    */
   readonly releaseAfter: number;
   readonly releaseThrough: number;
-  /** Only for a lock request or a blocking pop that moves with its stream. Each later copy has a higher number. */
+  /** Only for a lock request or a blocking pop that switches with its stream. Each later copy has a higher number. */
   readonly attempt?: number;
 }
 

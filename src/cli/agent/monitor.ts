@@ -27,7 +27,7 @@ export class Monitor {
   /** Null until the agent has started, and once it is stopping. */
   agent: Agent | null = null;
   #check: Promise<string | null> | null = null;
-  #moves = 0;
+  #switches = 0;
   #closed = 0;
 
   /** Rejects with `UsageError` or `CommandFailed`. The port does not keep the process alive. */
@@ -61,7 +61,7 @@ export class Monitor {
   }
 
   note(event: AgentEvent): void {
-    if (event.kind === "moved" && event.from !== null) this.#moves += 1;
+    if (event.kind === "switched" && event.from !== null) this.#switches += 1;
     if (event.kind === "connection-closed") this.#closed += 1;
   }
 
@@ -94,7 +94,8 @@ export class Monitor {
         usableNodes.length,
       ),
       metric("clients", "Connections of the application", connections),
-      metric("moves_total", "Changes of the node for new connections", this.#moves),
+      // The name is part of the released metrics.
+      metric("moves_total", "Switches to another node", this.#switches),
       metric(
         "clients_closed_total",
         "Connections that the agent has closed while they were in use",

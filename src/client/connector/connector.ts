@@ -210,7 +210,7 @@ class SharedAgent {
   /** A node's problem is an error only if it closes a connection. */
   #note(event: AgentEvent): void {
     if (event.kind === "nodes-learnt") this.#owner.onLearnt(event.known);
-    if (event.kind === "moved") this.#problems.clear();
+    if (event.kind === "switched") this.#problems.clear();
     if (event.kind === "unusable") this.#problems.set(event.address, event.problem);
     if (event.kind !== "connection-closed") return;
     const problems = [...this.#problems].map(([address, text]) => `cannot use ${address}: ${text}`);

@@ -142,7 +142,7 @@ export class LockWatch {
   }
 }
 
-/** An agent may have moved the connection, so it is closed only if no node has it open. */
+/** An agent may have switched the connection to another node, so it is closed only if no node has it open. */
 function combined(facts: readonly Facts[]): ConnectionState {
   const states = facts.map(({ connection }) => connection);
   if (states.includes("open")) return "open";

@@ -45,7 +45,7 @@ export const flushSpecs: readonly CommandSpec[] = [
   {
     ...shape,
     name: "flushdb",
-    onMove: "tied",
+    onSwitch: "tied",
     allowed: ["tenant"],
     summary: "Deletes all keys in the database, which releases its locks",
     plan: (args, session) => planFlush(args, session.db),
@@ -54,7 +54,7 @@ export const flushSpecs: readonly CommandSpec[] = [
   {
     ...shape,
     name: "flushall",
-    onMove: "tied",
+    onSwitch: "tied",
     allowed: ["tenant"],
     summary: "Deletes all keys in all databases, which releases every lock",
     plan: (args, session) => planFlush(args, allOf(session.db)),

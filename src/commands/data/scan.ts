@@ -147,7 +147,7 @@ export const scanSpecs: readonly CommandSpec[] = [
   {
     name: "scan",
     arity: -2,
-    onMove: "plain",
+    onSwitch: "plain",
     allowed: ["tenant"],
     flags: ["readonly"],
     tips: ["nondeterministic_output", "request_policy:special"],
@@ -169,7 +169,7 @@ export const scanSpecs: readonly CommandSpec[] = [
   {
     name: "keys",
     arity: 2,
-    onMove: "plain",
+    onSwitch: "plain",
     allowed: ["tenant"],
     flags: ["readonly"],
     categories: ["keyspace", "dangerous"],
@@ -187,7 +187,7 @@ export const scanSpecs: readonly CommandSpec[] = [
   {
     name: "randomkey",
     arity: 1,
-    onMove: "plain",
+    onSwitch: "plain",
     allowed: ["tenant"],
     flags: ["readonly"],
     tips: ["request_policy:all_shards", "nondeterministic_output"],
@@ -202,7 +202,7 @@ export const scanSpecs: readonly CommandSpec[] = [
   {
     name: "dbsize",
     arity: 1,
-    onMove: "plain",
+    onSwitch: "plain",
     allowed: ["tenant"],
     flags: ["readonly", "fast"],
     categories: ["keyspace"],

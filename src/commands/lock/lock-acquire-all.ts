@@ -8,7 +8,7 @@ import type { ScriptCommand } from "../../machine/script/port.ts";
 import { parseInteger } from "../arguments.ts";
 import * as errors from "../error-replies.ts";
 import { OWNER, SEQUENCE, TTL } from "./lock-arguments.ts";
-import { CLAIM_ARGUMENTS, DATA, moveKindOfClaim, parseClaim } from "./lock-acquire-options.ts";
+import { CLAIM_ARGUMENTS, DATA, switchKindOfClaim, parseClaim } from "./lock-acquire-options.ts";
 import type { Plan } from "../plan.ts";
 import { answer } from "../plans.ts";
 import type { Session } from "../session.ts";
@@ -49,7 +49,7 @@ function inScript(args: readonly string[], db: number): ScriptCommand {
 export const lockAcquireAllSpec = {
   name: "lock.acquireall",
   arity: -5,
-  onMove: (args) => moveKindOfClaim(parseAcquireAll(args, 0, false)),
+  onSwitch: (args) => switchKindOfClaim(parseAcquireAll(args, 0, false)),
   allowed: ["tenant"],
   flags: ["write", "denyoom", "blocking", "movablekeys"],
   keySpecs: [countedKeys(1, ["RW", "access", "update"])],

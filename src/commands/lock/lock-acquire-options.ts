@@ -20,7 +20,7 @@ import {
   tokenError,
   WAIT,
 } from "./lock-arguments.ts";
-import type { MoveKind } from "../traits.ts";
+import type { SwitchKind } from "../traits.ts";
 import type { ArgumentSpec } from "../metadata.ts";
 import { oneOf, token } from "../spec.ts";
 
@@ -141,9 +141,9 @@ export function parseClaim(
 }
 
 /** A bound lock and a ticket belong to the session on one node. */
-export function moveKindOfClaim(
+export function switchKindOfClaim(
   claim: ErrorReply | (Pick<Acquisition, "bind" | "waitMs"> & { readonly async?: boolean }),
-): MoveKind {
+): SwitchKind {
   if ("text" in claim) return "plain";
   if (claim.bind || claim.async === true) return "pinning";
   return claim.waitMs > 0 ? "queueing" : "acquiring";

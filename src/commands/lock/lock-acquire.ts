@@ -4,7 +4,7 @@ import type { LockAcquireOperation } from "../../machine/locks/lock-operation.ts
 import { acquireOperation } from "../../machine/locks/lock-operation.ts";
 import type { ScriptCommand } from "../../machine/script/port.ts";
 import { OWNER, SEQUENCE, TOKEN, TTL } from "./lock-arguments.ts";
-import { CLAIM_ARGUMENTS, DATA, moveKindOfClaim, parseClaim } from "./lock-acquire-options.ts";
+import { CLAIM_ARGUMENTS, DATA, switchKindOfClaim, parseClaim } from "./lock-acquire-options.ts";
 import { ticketText } from "./lock-ticket.ts";
 import type { Plan } from "../plan.ts";
 import { answer } from "../plans.ts";
@@ -50,7 +50,7 @@ function inScript(args: readonly string[], db: number): ScriptCommand {
 export const lockAcquireSpec = {
   name: "lock.acquire",
   arity: -4,
-  onMove: (args) => moveKindOfClaim(parseAcquire(args, 0, false)),
+  onSwitch: (args) => switchKindOfClaim(parseAcquire(args, 0, false)),
   allowed: ["tenant"],
   flags: ["write", "denyoom", "blocking"],
   keySpecs: [keyAt(1, ["RW", "access", "update"])],

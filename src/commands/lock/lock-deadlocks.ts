@@ -92,7 +92,7 @@ function planDeadlocks(_: readonly string[], session: Viewer): LockPlan {
 export const lockDeadlocksSpec = {
   name: "lock.deadlocks",
   arity: 1,
-  onMove: "plain",
+  onSwitch: "plain",
   flags: ["readonly", "noscript"],
   revealedKeys: () => "*",
   tips: ["nondeterministic_output", "request_policy:all_shards", "response_policy:special"],

@@ -55,7 +55,7 @@ export const HELP_LINES: readonly string[] = [
 export const lockHelpSpec = {
   name: "lock.help",
   arity: 1,
-  onMove: "plain",
+  onSwitch: "plain",
   allowed: ["tenant"],
   flags: ["loading", "stale"],
   categories: ["connection"],

@@ -23,7 +23,7 @@ function planSession(args: readonly string[]): Plan {
 export const lockSessionSpec = {
   name: "lock.session",
   arity: -1,
-  onMove: "pinning",
+  onSwitch: "pinning",
   allowed: ["tenant"],
   flags: ["noscript"],
   categories: ["connection"],

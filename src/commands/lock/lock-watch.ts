@@ -45,7 +45,7 @@ function isNewer(reply: Reply, version: number): boolean {
 export const lockWatchSpec = {
   name: "lock.watch",
   arity: -3,
-  onMove: "blocking",
+  onSwitch: "blocking",
   allowed: ["tenant"],
   flags: ["readonly", "blocking"],
   keySpecs: [keyAt(1, ["RO", "access"])],

@@ -11,7 +11,7 @@ import type { Plan } from "../plan.ts";
 import { answer } from "../plans.ts";
 import type { ServerPort } from "../server-port.ts";
 import type { CommandSpec, Planned } from "../spec.ts";
-import type { MoveKind } from "../traits.ts";
+import type { SwitchKind } from "../traits.ts";
 import type { AdminPort } from "./admin-port.ts";
 
 /** Returned instead of a reply, to route and run the command again on the next tick. */
@@ -59,7 +59,7 @@ interface Definition<Input>
     AdminHandler<Input>,
     Omit<CommandMetadata, keyof typeof ADMIN_METADATA | "subcommands">,
     Pick<AdminSpec, "level" | "allowed" | "isAudited">,
-    Pick<Planned, "onMove"> {
+    Pick<Planned, "onSwitch"> {
   /** Runs first, and only on the client's node. A plan that it returns replaces the command. */
   readonly intercept?: (args: readonly string[], server: ServerPort) => Plan | null;
 }
@@ -74,7 +74,7 @@ export function adminCommand<Input>(definition: Definition<Input>): AdminSpec {
   return {
     ...ADMIN_METADATA,
     ...metadata,
-    onMove: definition.onMove,
+    onSwitch: definition.onSwitch,
     handler: definition as AdminHandler,
     plan: (args, _session, server) => intercept?.(args, server) ?? dispatch(args),
   };
@@ -97,6 +97,6 @@ export function hasArguments(args: readonly string[]): boolean {
 }
 
 /** For a command that only reports if it has no arguments. */
-export function tiedWithArguments(args: readonly string[]): MoveKind {
+export function tiedWithArguments(args: readonly string[]): SwitchKind {
   return hasArguments(args) ? "tied" : "plain";
 }

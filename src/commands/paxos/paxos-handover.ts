@@ -9,7 +9,7 @@ import { adminCommand, isInvalid, NODE_ID, parseNodeId } from "./definition.ts";
 export const handoverSpec = adminCommand<{ group: GroupId; id: NodeId }>({
   name: "paxos.handover",
   arity: 3,
-  onMove: "tied",
+  onSwitch: "tied",
   summary:
     "Transfers the leadership of a group to another node without waiting for an election timeout. The group stays there until its next change of leader, or until PAXOS.PREFER",
   complexity: "O(1)",

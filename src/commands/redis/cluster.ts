@@ -166,7 +166,7 @@ export const clusterSpecs: readonly CommandSpec[] = [
     ...shape,
     name: "cluster",
     arity: -2,
-    onMove: "plain",
+    onSwitch: "plain",
     allowed: ["tenant"],
     flags: [],
     categories: [],
@@ -180,7 +180,7 @@ export const clusterSpecs: readonly CommandSpec[] = [
   {
     ...shape,
     name: "readonly",
-    onMove: "plain",
+    onSwitch: "plain",
     allowed: ["tenant"],
     flags: ["loading", "stale", "fast"],
     summary: "Has no effect, because every node serves reads",
@@ -188,7 +188,7 @@ export const clusterSpecs: readonly CommandSpec[] = [
   {
     ...shape,
     name: "readwrite",
-    onMove: "plain",
+    onSwitch: "plain",
     allowed: ["tenant"],
     flags: ["loading", "stale", "fast"],
     summary: "Reverses READONLY",
@@ -196,7 +196,7 @@ export const clusterSpecs: readonly CommandSpec[] = [
   {
     ...shape,
     name: "asking",
-    onMove: "plain",
+    onSwitch: "plain",
     allowed: ["tenant"],
     flags: ["fast"],
     summary: "Has no effect, because Paxlock sends no ASK redirections",

@@ -78,7 +78,7 @@ export const evalSpecs: readonly CommandSpec[] = [
   {
     ...writing,
     name: "eval",
-    onMove: "plain",
+    onSwitch: "plain",
     allowed: ["tenant"],
     traits: ["may-write"],
     summary: "Runs a Lua 5.1 script",
@@ -90,7 +90,7 @@ export const evalSpecs: readonly CommandSpec[] = [
   {
     ...writing,
     name: "evalsha",
-    onMove: "plain",
+    onSwitch: "plain",
     allowed: ["tenant"],
     traits: ["may-write"],
     summary: "Runs a cached Lua script by its SHA-1",
@@ -102,7 +102,7 @@ export const evalSpecs: readonly CommandSpec[] = [
   {
     ...reading,
     name: "eval_ro",
-    onMove: "plain",
+    onSwitch: "plain",
     allowed: ["tenant"],
     summary: "Runs a read-only Lua 5.1 script",
     since: "7.0.0",
@@ -113,7 +113,7 @@ export const evalSpecs: readonly CommandSpec[] = [
   {
     ...reading,
     name: "evalsha_ro",
-    onMove: "plain",
+    onSwitch: "plain",
     allowed: ["tenant"],
     summary: "Runs a cached, read-only Lua script by its SHA-1",
     since: "7.0.0",

@@ -227,7 +227,7 @@ export const loginSpecs: readonly CommandSpec[] = [
     ...shape,
     name: "auth",
     arity: -2,
-    onMove: "setting",
+    onSwitch: "setting",
     allowed: ["tenant", "sentinel", "no-majority", "evacuation"],
     traits: ["redirects"],
     summary: "Authenticates as a user, or as the default user if none is named",
@@ -243,7 +243,7 @@ export const loginSpecs: readonly CommandSpec[] = [
     ...shape,
     name: "hello",
     arity: -1,
-    onMove: "setting",
+    onSwitch: "setting",
     allowed: ["tenant", "sentinel", "discovery", "no-majority", "evacuation"],
     traits: ["redirects"],
     summary:

@@ -329,7 +329,7 @@ function human(bytes: number): string {
 export const infoSpec = {
   name: "info",
   arity: -1,
-  onMove: "plain",
+  onSwitch: "plain",
   allowed: ["tenant", "sentinel", "discovery", "no-majority", "evacuation"],
   flags: ["loading", "stale"],
   categories: ["dangerous"],

@@ -57,7 +57,7 @@ export const slowlogSpec = {
       ...shape,
       name: "slowlog|get",
       arity: -2,
-      onMove: "plain",
+      onSwitch: "plain",
       tips: ["request_policy:all_nodes", "nondeterministic_output"],
       summary: "Returns the newest entries of the slow log",
       complexity: "O(N) in the number of entries",
@@ -68,7 +68,7 @@ export const slowlogSpec = {
     {
       ...shape,
       name: "slowlog|len",
-      onMove: "plain",
+      onSwitch: "plain",
       tips: ["request_policy:all_nodes", "response_policy:agg_sum", "nondeterministic_output"],
       summary: "Counts the entries of the slow log",
       plan: (_args, _session, server) => answer(server.slowLog().length),
@@ -76,7 +76,7 @@ export const slowlogSpec = {
     {
       ...shape,
       name: "slowlog|reset",
-      onMove: "tied",
+      onSwitch: "tied",
       tips: ["request_policy:all_nodes", "response_policy:all_succeeded"],
       summary: "Clears the slow log",
       complexity: "O(N) in the number of entries",

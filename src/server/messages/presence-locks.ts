@@ -13,7 +13,7 @@ import type { PubSub } from "./pubsub.ts";
 import type { Subscriber } from "./subscriber.ts";
 
 /** Covers a switch to a working node, also if the agent has to search for one that has room. */
-const MOVE_MS: Millis = 3_000;
+const SWITCH_MS: Millis = 3_000;
 
 /** By then, an agent that has found no node has closed the application's connection. */
 const SEARCH_MS: Millis = AGENT_OUTAGE_MS + AGENT_PATIENCE_MS;
@@ -50,7 +50,7 @@ export class DepartedHolders {
     const session = { db, channels: 0, patterns: 0, shardChannels: 0 };
     const standIn = { session, push: () => undefined };
     this.#pubsub.change({ kind: "subscription", verb: "subscribe", names }, standIn);
-    this.#standIns.set(standIn, nowMs + (departure === "moving" ? MOVE_MS : SEARCH_MS));
+    this.#standIns.set(standIn, nowMs + (departure === "switching" ? SWITCH_MS : SEARCH_MS));
   }
 
   sweep(nowMs: Millis): void {

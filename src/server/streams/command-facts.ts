@@ -3,7 +3,7 @@ import { isValidSelect } from "../../commands/redis/connection.ts";
 import { lacksReceipt } from "../../commands/redis/transaction.ts";
 import type { Session } from "../../commands/session.ts";
 import type { Command } from "../../commands/table.ts";
-import { lookup, moveKindOf } from "../../commands/table.ts";
+import { lookup, switchKindOf } from "../../commands/table.ts";
 import { hasTrait } from "../../commands/traits.ts";
 import type { CommandFacts } from "./stream-progress.ts";
 
@@ -17,7 +17,7 @@ export function factsOf(
 ): CommandFacts {
   return {
     offset,
-    kind: moveKindOf(command, args, session),
+    kind: switchKindOf(command, args, session),
     redirect: redirectOf(command, args, session),
     exec: command?.spec.name === "exec" ? execOf(session) : "none",
   };

@@ -19,8 +19,8 @@ export interface StreamCommand {
   readonly isReplayed: boolean;
 }
 
-/** Only an agent that is `moving` is known to have another node. */
-export type Departure = "moving" | "link-lost" | "dismissed";
+/** Only an agent that is `switching` is known to have another node. */
+export type Departure = "switching" | "link-lost" | "dismissed";
 
 export interface ConnectionStream {
   readonly socket: Pick<StreamSocket, "memoryBytes">;

@@ -86,7 +86,7 @@ export class LinkedAgent {
     });
     if (attempt?.error) return failed(attempt.user, attempt.error, nowMs - attempt.atMs);
     const { login } = reported;
-    // Open connections keep working with a revoked password, but the next move would close them.
+    // Open connections keep working with a revoked password, but the next switch would close them.
     if (login !== null && !this.#isValid(login, users))
       return failed(login.refusedName, WRONG_PASS.text, 0);
     const clientLogins = reported.clientLogins

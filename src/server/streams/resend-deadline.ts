@@ -1,6 +1,6 @@
 /**
- * Gives a request one deadline, however often its stream moves. Each node's own timeout starts when the request arrives
- * there, so a series of moves would otherwise postpone the reply without limit.
+ * Gives a request one deadline, however often its stream switches. Each node's own timeout starts when the request
+ * arrives there, so a series of switches would otherwise postpone the reply without limit.
  */
 import type { Millis, WallMillis } from "../../base/ids.ts";
 import type { Scheduler } from "../../base/ports.ts";

@@ -1,4 +1,4 @@
-/** Gives a subscribed stream each message of the logs exactly once, also across a move [S5]. */
+/** Gives a subscribed stream each message of the logs exactly once, also across a switch [S5]. */
 import { tenantOf } from "../../machine/namespace.ts";
 import type { Connection } from "../connections/connection.ts";
 import type { PubSub } from "../messages/pubsub.ts";

@@ -25,12 +25,12 @@
  */
 import type { OpenFrame } from "../../agent/frames.ts";
 import { assert } from "../../base/assert.ts";
-import type { MoveKind } from "../../commands/traits.ts";
+import type { SwitchKind } from "../../commands/traits.ts";
 
 /** The properties of a command that decide whether it runs. */
 export interface CommandFacts {
   readonly offset: number;
-  readonly kind: MoveKind;
+  readonly kind: SwitchKind;
   /** `assumed` is for MULTI and a valid SELECT, and `awaited` for any other redirect. */
   readonly redirect: "none" | "assumed" | "awaited";
   /** `tied` is for an EXEC whose transaction includes a command without a receipt. */
@@ -281,7 +281,7 @@ export class StreamProgress {
   #decideWithoutReceipt({ offset, kind }: CommandFacts, { isInOrder }: Situation): Decision {
     // The previous node undoes a wait or a session, even if its reply were delivered from here.
     if (offset <= this.#startedThrough) return kind === "tied" ? REFUSE.resent : CLOSE;
-    // The earlier commands can still move until they are answered.
+    // The earlier commands can still switch until they are answered.
     if (!this.#isPinned && this.#needsTie(offset))
       return isInOrder ? this.#askTie(offset) : HOLD.order;
     if (kind === "tied") return this.#run(offset, "unnamed");
@@ -398,7 +398,7 @@ export class StreamProgress {
     return offset >= this.#startedThrough;
   }
 
-  /** A stream without names cannot move, and so needs no barrier. */
+  /** A stream without names cannot switch, and so needs no barrier. */
   #raiseBarrier(offset: number): void {
     if (this.#mayHaveName(offset) && this.#mayHaveBarrier(offset))
       this.#state = { kind: "awaiting-delivery", offset };
@@ -417,14 +417,14 @@ export class StreamProgress {
     assert(this.#delivered <= this.#answered, "only a reply is delivered");
     assert(this.#answered <= this.#decided, "only a decided command is answered");
     assert(this.#keptThrough >= this.#resentThrough, "[S2] a resent command keeps its receipt");
-    assert(!this.#isPinned || !this.isResumable, "[S8] a pinned stream never moves");
+    assert(!this.#isPinned || !this.isResumable, "[S8] a pinned stream never switches");
     if (state.kind === "awaiting-delivery")
       assert(this.#decided === state.offset, "[S10] nothing starts behind a barrier");
     if (state.kind === "refusing")
-      assert(this.#unnamedThrough >= state.through, "[S1] a refused command cannot move");
+      assert(this.#unnamedThrough >= state.through, "[S1] a refused command cannot switch");
   }
 }
 
-function isWait(kind: MoveKind): boolean {
+function isWait(kind: SwitchKind): boolean {
   return kind === "blocking" || kind === "acquiring" || kind === "queueing";
 }

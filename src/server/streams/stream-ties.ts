@@ -2,10 +2,10 @@
  * [S8] Asks the agent to keep a stream on this link, so that a command without a receipt can start.
  *
  *     node                  agent
- *     tie ────────────────▶ moves the stream only if the link closes, until the command is answered
+ *     tie ────────────────▶ switches only if the link closes, until the command is answered
  *     starts ◀───────────── tie
  *
- * If the stream moves first, this node never starts the command, and the next one runs it as if it were new.
+ * If the stream switches first, this node never starts the command, and the next one runs it as if it were new.
  */
 import type { TieFrame } from "../../agent/frames.ts";
 import type { Millis } from "../../base/ids.ts";

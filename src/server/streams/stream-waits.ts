@@ -68,11 +68,11 @@ export class StreamWaits {
   }
 
   /** Gives up the outstanding requests. Unless the stream has ended, the next node has time to claim them. */
-  close(cause: "moving" | "link-lost" | "ended"): void {
+  close(cause: "switching" | "link-lost" | "ended"): void {
     this.#endPushes();
     for (const request of [...(this.#current?.session.requests ?? [])]) {
       if (cause === "ended") request.abandon();
-      else request.leave(cause === "moving");
+      else request.leave(cause === "switching");
     }
   }
 

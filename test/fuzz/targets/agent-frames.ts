@@ -39,7 +39,7 @@ export const samples: FuzzTarget["samples"] = () => {
     { kind: "watch", isWatched: true },
     { kind: "follow" },
     { kind: "probe", isUrgent: true },
-    { kind: "report-moved" },
+    { kind: "report-withdrawn" },
   ];
   const streams = PROGRAMS.flatMap((commands, index): AgentFrame[][] => {
     const link = new TestLink(node);

@@ -57,7 +57,7 @@ import { KEYS, producing, TEAMS } from "./workloads.ts";
 const STEP_MS = 25;
 
 /** The patience of an agent reaches its maximum after three false alarms. */
-const OVERLOAD_MOVES_MAX = 4;
+const OVERLOAD_SWITCHES_MAX = 4;
 
 const TENANT: Login = { user: "shop", password: "secret" };
 
@@ -68,7 +68,7 @@ interface Host {
   readonly place: Place | null;
   /** The node that the agent uses, or 0. */
   node: NodeId;
-  moves: number;
+  switches: number;
   clusterChanges: number;
   known: KnownNodes | null;
 }
@@ -224,7 +224,7 @@ export class AgentRun implements AppWorld {
     const hosts = this.#hosts;
     this.#pass(NEAREST_MS.start);
     checkNearest(hosts, Infinity);
-    for (const host of hosts) host.moves = 0;
+    for (const host of hosts) host.switches = 0;
     const forMs = this.#random.pick([400, 2_500]);
     this.#inject(this.#random.pick(NODE_FAULTS), this.#pickVictim(), forMs);
     this.#pass(forMs + 1_000);
@@ -304,12 +304,15 @@ export class AgentRun implements AppWorld {
       if (isWork && frontEnd !== undefined) frontEnd.busyMs += forMs;
       this.events.in((forMs + random.between(20, 300)) * 1000, () => stall(node));
     };
-    for (const host of this.#hosts) host.moves = 0;
+    for (const host of this.#hosts) host.switches = 0;
     for (const node of this.#cluster.nodes) stall(node);
     this.#pass(this.swarm.ticks);
-    const moves = Math.max(...this.#hosts.map((host) => host.moves));
-    if (moves > OVERLOAD_MOVES_MAX)
-      throw new Violation("overload causes no storm of moves", `an agent has moved ${moves} times`);
+    const switches = Math.max(...this.#hosts.map((host) => host.switches));
+    if (switches > OVERLOAD_SWITCHES_MAX)
+      throw new Violation(
+        "overload causes no storm of switches",
+        `an agent has switched ${switches} times`,
+      );
   }
 
   /** The delays of one link never add up to the silence after which an agent closes it. */
@@ -472,11 +475,11 @@ export class AgentRun implements AppWorld {
       if (event.kind === "nodes-learnt") host.known = event.known;
       if (event.kind === "outage") this.disturbed(`agent ${index} has reported an outage`);
       if (event.kind === "cluster-changed") host.clusterChanges += 1;
-      if (event.kind !== "moved") return;
+      if (event.kind !== "switched") return;
       host.node = nodeAt(event.to);
-      host.moves += 1;
+      host.switches += 1;
       this.#pops.push();
-      if (event.from !== null) this.tally.add("agent moves");
+      if (event.from !== null) this.tally.add("agent switches");
     };
     const place = drawPlace(random.split("place"), this.#theme, this.#cluster.cluster.founders);
     const isLeaving = this.#theme === "split" && index > 0;
@@ -514,7 +517,7 @@ export class AgentRun implements AppWorld {
       login,
       place,
       node: 0,
-      moves: 0,
+      switches: 0,
       clusterChanges: 0,
       known,
     };

@@ -1,5 +1,5 @@
 /** The applications that send every kind of command while links are late. No node may fail while they run. */
-import type { MoveKind } from "../../../src/commands/traits.ts";
+import type { SwitchKind } from "../../../src/commands/traits.ts";
 import { Violation } from "../checkers/checker.ts";
 import type { Application, Workload } from "./application.ts";
 import { expect, readAll } from "./checks.ts";
@@ -9,11 +9,11 @@ import { Counter, isFailure, isUncertain } from "./ledger.ts";
 /** The options of the tenant that make {@link polling} join a queue. */
 export const NX_WAIT = ["NXWAIT", "200", "NXWAITKEYS", "*polled"];
 
-/** Its grant can end before a move has delivered it. */
+/** Its grant can end before a switch has delivered it. */
 const SHORT_LEASE = "LOCK.ACQUIRE KEY me 100";
 
 /** Pipelines for each kind of command. A new kind does not compile without one. `KEY` becomes an unused key. */
-const SAMPLES: Readonly<Record<MoveKind, readonly string[]>> = {
+const SAMPLES: Readonly<Record<SwitchKind, readonly string[]>> = {
   plain: ["PING", "SET KEY v PX 100", "DBSIZE", "CLIENT INFO", "NONSENSE"],
   setting: [
     ...["SELECT 6", "HELLO 2", "AUTH default any", "RESET; SELECT 6", "CLIENT SETNAME KEY"],

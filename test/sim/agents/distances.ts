@@ -30,7 +30,7 @@ export function addedMs(place: Place | null, node: NodeId): number {
 interface Placed {
   readonly place: Place | null;
   readonly node: NodeId;
-  readonly moves: number;
+  readonly switches: number;
 }
 
 export function strayAgent(hosts: readonly Placed[]): string | null {
@@ -38,8 +38,9 @@ export function strayAgent(hosts: readonly Placed[]): string | null {
   return index < 0 ? null : `agent ${index} uses node ${hosts[index]?.node}`;
 }
 
-export function checkNearest(hosts: readonly Placed[], movesMax: number): void {
-  const moves = Math.max(...hosts.map((host) => host.moves));
-  const problem = moves > movesMax ? `an agent has moved ${moves} times` : strayAgent(hosts);
+export function checkNearest(hosts: readonly Placed[], switchesMax: number): void {
+  const switches = Math.max(...hosts.map((host) => host.switches));
+  const problem =
+    switches > switchesMax ? `an agent has switched ${switches} times` : strayAgent(hosts);
   if (problem !== null) throw new Violation("an agent settles on its nearest node", problem);
 }

@@ -88,7 +88,7 @@ function redirecting(app: Application): Workload {
   };
 }
 
-/** A move closes its connection if the password has changed. The element must then stay in the list. */
+/** A switch closes its connection if the password has changed. The element must then stay in the list. */
 function consumingAsUser(app: Application): Workload {
   const consumer = consuming(app);
   return {

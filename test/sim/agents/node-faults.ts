@@ -1,7 +1,7 @@
 /** Makes the nodes that the agents use fail. */
 import { unreachable } from "../../../src/base/assert.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
-import { WAIT_MOVE_GRACE_MS } from "../../../src/base/limits.ts";
+import { WAIT_SWITCH_GRACE_MS } from "../../../src/base/limits.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { SimCluster } from "../disaster/sim-cluster.ts";
 import type { SimProcess } from "../host/process.ts";
@@ -61,7 +61,7 @@ export function inject(parts: FaultParts, fault: ChaosFault, node: SimNode, forM
       cutFromPeers(cluster, node, 150);
       return void cluster.events.in(140_000, () => {
         for (const agent of parts.agents)
-          agent.pause((WAIT_MOVE_GRACE_MS + random.between(-200, 800)) * 1000);
+          agent.pause((WAIT_SWITCH_GRACE_MS + random.between(-200, 800)) * 1000);
         wires.reset(node.id);
       });
     default:

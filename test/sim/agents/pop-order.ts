@@ -1,4 +1,4 @@
-/** Checks that blocking pops keep their order if elements arrive while their streams move. */
+/** Checks that blocking pops keep their order if elements arrive while their streams switch. */
 import type { Agent } from "../../../src/agent/agent.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import { Violation } from "../checkers/checker.ts";
@@ -12,7 +12,7 @@ interface Host {
   readonly process: SimProcess;
 }
 
-/** One list gets its elements at each of these times after a move has begun. */
+/** One list gets its elements at each of these times after a switch has begun. */
 const PUSH_DELAYS_MS = [0, 1, 2, 4, 8, 50, 300];
 
 const PREFIX = "{jobs}line";

@@ -10,7 +10,7 @@ import type { Swarm } from "../swarm.ts";
 /**
  * - `single`: one node fails once. No resumable connection may notice more than a short pause.
  * - `rolling`: all nodes restart gracefully, one after another. The same holds.
- * - `overload`: all nodes keep stalling, but none fails. The agents must not keep moving.
+ * - `overload`: all nodes keep stalling, but none fails. The agents must not keep switching.
  * - `delays`: links are late, but no node fails. No connection may close, whatever its commands.
  * - `outage`: all nodes but one fail for a while. The agents must look like a stopped Redis.
  * - `chaos`: faults overlap. Connections may close and get errors, but every reply must be true.

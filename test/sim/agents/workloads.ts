@@ -237,7 +237,7 @@ export function producing(app: Application): Workload {
   };
 }
 
-/** Ignores a refused SELECT. Once its connection is restricted, no move may lift that. */
+/** Ignores a refused SELECT. Once its connection is restricted, no switch may lift that. */
 function misdirected(app: Application): Workload {
   return {
     expectedErrors: [DB_OUT_OF_RANGE.text, SELECT_WAS_REFUSED.text],

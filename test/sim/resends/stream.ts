@@ -64,13 +64,13 @@ export class Stream {
     const { events } = this.#world;
     events.in(this.#random.between(1, 1000 * STEP_MS_MOST), () => {
       if (this.isStopped && this.#unanswered.length === 0) return;
-      if (this.#shouldMove()) this.#move();
+      if (this.#shouldSwitch()) this.#switchNode();
       if (!this.isStopped && this.#link !== null) this.#act(this.#link);
       this.start();
     });
   }
 
-  #shouldMove(): boolean {
+  #shouldSwitch(): boolean {
     const { events, swarm } = this.#world;
     if (this.#link === null || this.#link.isBroken) return true;
     if (this.#unanswered.length === 0) return false;
@@ -100,11 +100,11 @@ export class Stream {
     }
     // A false suspicion, while the commands are on their way.
     if (this.#random.chance(1, 6)) {
-      this.#world.events.in(this.#random.below(4_000), () => this.#move());
+      this.#world.events.in(this.#random.below(4_000), () => this.#switchNode());
     }
   }
 
-  #move(): void {
+  #switchNode(): void {
     if (this.#random.chance(2, 3)) this.#link?.close();
     const link = this.#connect();
     this.#link = link;

@@ -1,4 +1,4 @@
-/** Tests how a move affects commands without receipts, client-side caching and timeouts, in virtual time. */
+/** Tests how a switch affects commands without receipts, client-side caching and timeouts, in virtual time. */
 import * as assert from "uvu/assert";
 import type { StreamHistory } from "../../src/agent/frames.ts";
 import { AGENT_PATIENCE_MS } from "../../src/base/limits.ts";
@@ -33,7 +33,7 @@ function resend(
 
 const tiesOf = (link: TestLink) => link.frames.filter((frame) => frame.kind === "tie");
 
-suite("commands on a moved stream", (test) => {
+suite("commands on a switched stream", (test) => {
   test("[S8] a command without a receipt, and those behind it, start only once the agent has agreed to stay", () => {
     const node = new TestNode();
     node.run("TENANT SET shop");
@@ -86,9 +86,9 @@ suite("commands on a moved stream", (test) => {
   test("[S8] only one node runs the administrative commands of a transaction", () => {
     const node = new TestNode();
     const commands = ["MULTI", "INCR k", "CONFIG SET timeout 77", "EXEC"];
-    const moved = resend(node, commands, { tiedThrough: 100 });
+    const switched = resend(node, commands, { tiedThrough: 100 });
     const link = resend(node, commands);
-    assert.match(moved.text, /\*2\r\n:1\r\n-UNKNOWN.*\r\n$/);
+    assert.match(switched.text, /\*2\r\n:1\r\n-UNKNOWN.*\r\n$/);
     assert.not.match(node.run("CONFIG GET timeout").text, "77");
 
     link.send(...tiesOf(link));
@@ -230,7 +230,7 @@ suite("commands on a moved stream", (test) => {
     assert.ok(link.socket.destroyed);
   });
 
-  test("[S5] OPTIN and OPTOUT continue after a move, even directly after CLIENT CACHING", () => {
+  test("[S5] OPTIN and OPTOUT continue after a switch, even directly after CLIENT CACHING", () => {
     for (const [before, after] of [
       [
         ["CLIENT TRACKING ON OPTIN", "CLIENT CACHING YES"],
@@ -262,7 +262,7 @@ suite("commands on a moved stream", (test) => {
     assert.is(second.text, `${INVALIDATE_ALL}_\r\n${INVALIDATE_ALL}`);
   });
 
-  test("a move does not restart the timeout of a request", () => {
+  test("a switch does not restart the timeout of a request", () => {
     const node = new TestNode(3);
     node.run("SET other 1");
     node.freezePeers(2_000);

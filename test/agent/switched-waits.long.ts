@@ -1,7 +1,7 @@
 /** Waits on a stream that changes its link, in virtual time. */
 import * as assert from "uvu/assert";
 import type { AgentFrame } from "../../src/agent/frames.ts";
-import { RECEIPT_KEPT_MS, WAIT_MOVE_GRACE_MS } from "../../src/base/limits.ts";
+import { RECEIPT_KEPT_MS, WAIT_SWITCH_GRACE_MS } from "../../src/base/limits.ts";
 import { suite } from "../support/suite.ts";
 import { OPEN, TestLink, TestNode } from "./test-node.ts";
 
@@ -33,7 +33,7 @@ function copiesOf(node: TestNode, ...commands: readonly string[]) {
   };
 }
 
-suite("waits on a moved stream", (test) => {
+suite("waits on a switched stream", (test) => {
   test("every kind of wait continues on the next link, and takes effect once", () => {
     const [push, add] = ["RPUSH l x y", "ZADD l 1 x 2 y"];
     for (const [wait, wake, check] of [
@@ -52,7 +52,7 @@ suite("waits on a moved stream", (test) => {
       const send = copiesOf(node, wait);
       const [first, second] = [send(), send()];
       first.send(LEAVE);
-      node.pass(2 * WAIT_MOVE_GRACE_MS);
+      node.pass(2 * WAIT_SWITCH_GRACE_MS);
       node.run(wake);
       const withoutLease = ({ text }: TestLink): string => text.replace(/:\d{5,}/, "");
 
@@ -99,7 +99,7 @@ suite("waits on a moved stream", (test) => {
     }
   });
 
-  test("a pop keeps its turn while its stream moves", () => {
+  test("a pop keeps its turn while its stream switches", () => {
     for (const pop of ["BLPOP l 0", "BLMOVE l {l}taken LEFT LEFT 0"]) {
       const node = new TestNode();
       const send = copiesOf(node, pop);
@@ -109,14 +109,14 @@ suite("waits on a moved stream", (test) => {
       node.run("RPUSH l x");
       node.pass(1_000);
       const second = send();
-      node.pass(2 * WAIT_MOVE_GRACE_MS);
+      node.pass(2 * WAIT_SWITCH_GRACE_MS);
 
       assert.equal([first.text, second.text.endsWith("x\r\n"), later.text], ["", true, ""], pop);
     }
   });
 
-  test("a one-second signal reaches the next waiter if a moving stream never arrives", () => {
-    for (let afterMs = 0; afterMs < 2 * WAIT_MOVE_GRACE_MS; afterMs += 500) {
+  test("a one-second signal reaches the next waiter if a switching stream never arrives", () => {
+    for (let afterMs = 0; afterMs < 2 * WAIT_SWITCH_GRACE_MS; afterMs += 500) {
       const node = new TestNode();
       const first = copiesOf(node, "BLPOP l 0")();
       const later = node.run("BLPOP l 0");
@@ -142,7 +142,7 @@ suite("waits on a moved stream", (test) => {
         send(LEAVE);
         assert.is(node.run(check).text, `:${kept}\r\n`, command);
         if (isResent) assert.match(send().text, /^\*\d/, command);
-        node.pass(2 * WAIT_MOVE_GRACE_MS);
+        node.pass(2 * WAIT_SWITCH_GRACE_MS);
 
         assert.is(node.run(check).text, `:${isResent ? kept : 1 - kept}\r\n`, command);
       }
@@ -189,7 +189,7 @@ suite("waits on a moved stream", (test) => {
     }
   });
 
-  test("CLIENT UNBLOCK ends a wait that has moved", () => {
+  test("CLIENT UNBLOCK ends a wait that has switched", () => {
     const node = new TestNode();
     node.run("SET k other");
     const send = copiesOf(node, "CLIENT ID", ACQUIRE);
@@ -201,7 +201,7 @@ suite("waits on a moved stream", (test) => {
     assert.is(node.run("LOCK.QUEUE k").text, "*0\r\n");
   });
 
-  test("a move does not revive a wait that CLIENT UNBLOCK has ended", () => {
+  test("a switch does not revive a wait that CLIENT UNBLOCK has ended", () => {
     for (const wait of [ACQUIRE, "BLPOP l 0"]) {
       for (const [how, reply] of [
         ["ERROR", /\n-UNBLOCKED/],
@@ -230,7 +230,7 @@ suite("waits on a moved stream", (test) => {
     assert.match(link.text, /^[*$]-1\r\n$/);
   });
 
-  test("a RESP3 connection learns of a lost lock after a move", () => {
+  test("a RESP3 connection learns of a lost lock after a switch", () => {
     const node = new TestNode();
     const [first, second] = [copiesOf(node, "HELLO 3", ACQUIRE)(), new TestLink(node)];
     first.confirm();
@@ -242,7 +242,7 @@ suite("waits on a moved stream", (test) => {
     assert.match(second.text, "lock-lost");
   });
 
-  test("a graceful stop gives no waiter an error, even one that cannot move", () => {
+  test("a graceful stop gives no waiter an error, even one that cannot switch", () => {
     for (const wait of ["BLPOP l 0", ACQUIRE, `${ACQUIRE} BIND`, "LOCK.WATCH k 999999"]) {
       const node = new TestNode();
       node.run("SET k other");
