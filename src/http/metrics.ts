@@ -238,7 +238,7 @@ const ROWS: readonly Row[] = [
   },
   {
     name: "paxlock_write_hold_remaining_seconds",
-    help: "Time until keys are served again after a restore or PAXOS.ABANDON; 0 without a hold",
+    help: "Time until keys are served again after a restore or PAXOS.ABANDON; 0 without a write freeze",
     read: (server) => [[(server.recovery()?.holdMs ?? 0) / 1000]],
   },
   {

@@ -223,7 +223,7 @@ export function logEvent(log: Logger, event: NodeEvent): void {
       log.warn(
         { group: event.group },
         event.isRestored
-          ? "the hash slots of an abandoned group have been recovered; they open when their hold ends"
+          ? "the hash slots of an abandoned group have been recovered; they open when their write freeze ends"
           : "a group has been abandoned; its hash slots are unavailable until they are recovered",
       );
       return;

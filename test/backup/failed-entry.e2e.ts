@@ -95,7 +95,7 @@ suite(
             const restore = ["restore", old.directory, "--port", `${node.port}`, "--hold"];
             assert.match(
               (await run(root, ...restore, "1s")).stderr,
-              /hold is too short.* up to 3s/,
+              /write freeze is too short.* up to 3s/,
             );
             const { stdout, stderr } = await run(root, ...restore, "3s");
             assert.match(stdout, /log indexes \d+ to \d+ of group 0, with \d+ operations/, stderr);

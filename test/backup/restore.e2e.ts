@@ -157,9 +157,12 @@ async function restoreBackup(fresh: PaxlockCluster, file: string, ledger: Ledger
   assert.is(String(await early.call("PAXOS.HEALTH")), "OK restore awaiting");
   assert.match((await runPaxlock(["status", "--port", `${port}`])).stdout, /until paxlock restore/);
   assertFails(await restore(port, file), /Pass --hold .* at least --hold 3600s/);
-  assertFails(await restore(port, file, "--hold", "1s", "--force"), /hold is too short/);
+  assertFails(await restore(port, file, "--hold", "1s", "--force"), /write freeze is too short/);
   const dryRun = await restore(port, file, ...HOLD, "--dry-run");
-  assert.match(dryRun.stdout, /^Plan: .* into cluster second.*Hold: .*headroom.*may be lost/s);
+  assert.match(
+    dryRun.stdout,
+    /^Plan: .* into cluster second.*Write freeze: .*headroom.*may be lost/s,
+  );
 
   const empty = await runPaxlock(["backup", `${file}.empty`, "--port", `${port}`]);
   assertFails(empty, /cannot be backed up until/);
@@ -210,7 +213,7 @@ async function restoreBackup(fresh: PaxlockCluster, file: string, ledger: Ledger
   assert.match(again.stderr, "--tokens-above has no effect");
 
   const longer = await restore(port, file, "--hold", "1h", "--requirepass", PASSWORD);
-  assert.match(longer.stdout, /^Lengthened the hold/);
+  assert.match(longer.stdout, /^Lengthened the write freeze/);
   const client = await login(port, PASSWORD);
   for (const account of ACCOUNTS) {
     assert.match(JSON.stringify(await client.call("GET", account)), /unavailable for another/);

@@ -115,12 +115,15 @@ suite(
         const done = await runPaxlock(abandon("--hold 1s --force-hold --yes"));
         assert.is(done.code, 0, done.stderr);
         assert.match(done.stdout, /Group 1 is abandoned\..*paxlock member remove 5 6\n$/s);
-        await until("the hold ends", async () => (await call(first, `GET ${LOST}`)) === "owner");
+        await until(
+          "the write freeze ends",
+          async () => (await call(first, `GET ${LOST}`)) === "owner",
+        );
         const abandoned = BigInt(await call(first, `LOCK.TOKEN ${LOST}`));
         assert.ok(abandoned > token);
         assert.match(
           await answerOnTerminal(abandon("--hold 5m"), "y"),
-          /lengthen the hold.*stay closed/s,
+          /lengthen the write freeze.*stay closed/s,
         );
         assert.match(await call(first, `GET ${LOST}`), "TRYAGAIN");
         assert.is(await call(first, `GET ${LIVE}`), "kept");
@@ -139,7 +142,7 @@ suite(
           assert.is(restore.code, 0, restore.stderr);
           assert.match(restore.stdout, /all keys of the hash slots that were in groups? 1/);
           await until(
-            "the hold ends",
+            "the write freeze ends",
             async () => (await call(second, `SET ${LOST} next NX`)) === "OK",
           );
           assert.ok(BigInt(await call(second, `LOCK.TOKEN ${LOST}`)) > abandoned);

@@ -138,7 +138,7 @@ async function restore(site: Site): Promise<void> {
   const { stderr } = await site.attempt("paxlock password billing --drop-old");
   await site.run(`${stderr.replace(/.*run: /s, "")}paxlock password billing --drop-old`);
   await until(
-    "the hold has ended",
+    "the write freeze has ended",
     async () => (await site.attempt("paxlock call GET job")).exit?.code === 0,
   );
 }

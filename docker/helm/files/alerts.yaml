@@ -308,7 +308,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Recovered keys return TRYAGAIN for another {{ $value | humanizeDuration }}"
-          action: "Wait. The hold lets the leases that were lost expire, and ends by itself."
+          action: "Wait. The write freeze lets the leases that were lost expire, and ends by itself."
 
       - alert: PaxlockUpgradeUnconfirmed
         expr: max by (job, namespace) (paxlock_upgrade_held) == 1

@@ -36,7 +36,9 @@ export async function abandon(argv: readonly string[]): Promise<void> {
     if (own.has("dry-run")) return print("Dry run: nothing was changed.");
     if (plan.action !== "none") {
       const question =
-        plan.action === "lengthen" ? "Lengthen the hold?" : `Abandon group ${plan.group} for good?`;
+        plan.action === "lengthen"
+          ? "Lengthen the write freeze?"
+          : `Abandon group ${plan.group} for good?`;
       if (!own.has("yes") && !(await mayProceed(question))) return;
       await request(cluster, words);
     }
@@ -123,19 +125,19 @@ function followAbandon(cluster: ClusterClient, group: number): Promise<number> {
 function planRows(plan: PlannedAbandonment): readonly PlanRow[] {
   const { group, action, cluster, hosts, unreachable, survivor, target, holdMs } = plan;
   const subject = `group ${group} of cluster ${cluster}`;
-  const hold = `the hash slots of the group are closed for ${showDuration(holdMs)}`;
+  const freeze = `the hash slots of the group are closed for ${showDuration(holdMs)}`;
   const warnings = plan.warnings.map((text): PlanRow => ["Warning", text]);
   if (action === "none")
     return [
       [
         "Action",
-        `none, because ${subject} is already abandoned, with a hold of ${showDuration(holdMs)}`,
+        `none, because ${subject} is already abandoned, with a write freeze of ${showDuration(holdMs)}`,
       ],
     ];
   if (action === "lengthen" && target === null) {
     return [
-      ["Action", `lengthen the hold of abandoned ${subject}`],
-      ["Hold", `${hold} from now`],
+      ["Action", `lengthen the write freeze of abandoned ${subject}`],
+      ["Freeze", `${freeze} from now`],
       ...warnings,
     ];
   }
@@ -145,7 +147,7 @@ function planRows(plan: PlannedAbandonment): readonly PlanRow[] {
     ["Action", `${action === "abandon" ? "abandon" : "continue to recover"} ${subject}`],
     ...(hosts.length > 0 ? [["Hosts", states.join(", ")] as const] : []),
     ["Recovery", `${source}, into ${target === null ? "another group" : `group ${target}`}`],
-    ["Hold", hold],
+    ["Freeze", freeze],
     [
       "Tokens",
       `continue above ${plan.tokensAbove}, with ${plan.headroomYears} years of headroom below 2^53`,

@@ -12,8 +12,8 @@ export const RESTORE_COMMAND = {
     "       paxlock restore --cancel",
   paragraphs: [
     "Stop all nodes of the old cluster. Then start a new cluster of any size with empty data directories, --bootstrap restore and a different --cluster-id, and run this command against it as an administrator. Use - as FILE to read standard input. The copy is verified before anything is changed, and a cluster that has served writes is rejected. The plan is printed to standard error first, and on a terminal you must confirm it.",
-    "New fencing tokens are higher than any that the old cluster can have issued. All keys are unavailable during the hold, so that old leases end before a lock is granted again. Writes after the copy are lost, and counters kept with INCR go back.",
-    "If the command is interrupted, the cluster serves no keys until you run it again or cancel it. Once it has completed, the restored users and passwords apply. To lengthen the hold, run it again with a longer --hold.",
+    "New fencing tokens are higher than any that the old cluster can have issued. All keys are unavailable during the write freeze, so that old leases end before a lock is granted again. Writes after the copy are lost, and counters kept with INCR go back.",
+    "If the command is interrupted, the cluster serves no keys until you run it again or cancel it. Once it has completed, the restored users and passwords apply. To lengthen the write freeze, run it again with a longer --hold.",
     WHERE,
     "Exit codes: 0 the copy is restored; 1 the copy or the cluster was rejected; 2 invalid option; 69 no node replied or had a majority; 130 interrupted.",
   ],
@@ -47,7 +47,10 @@ export const RESTORE_COMMAND = {
       name: "old-cluster-stopped",
       meaning: "Confirms that the old nodes are stopped, if the command cannot check that.",
     },
-    { name: "force-hold", meaning: "Accepts a hold that is shorter than a lease in the copy." },
+    {
+      name: "force-hold",
+      meaning: "Accepts a write freeze that is shorter than a lease in the copy.",
+    },
     {
       name: "force-tokens",
       meaning: "Accepts a --tokens-above that is higher than the floor for today's date.",

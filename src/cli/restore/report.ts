@@ -33,7 +33,7 @@ export function planText(
       : [
           "Its nodes will stop for good if they find the new cluster. For a rehearsal, pass --drill.",
         ]),
-    `Hold: all keys will be unavailable for ${showDuration(holdMs)}.`,
+    `Write freeze: all keys will be unavailable for ${showDuration(holdMs)}.`,
     ...freezeWarning(copy, holdMs),
     `Token floor: ${floorToken(floor)}, which leaves ${headroom} of headroom below 2^53.`,
     ...(target.clocksMs.length === 0 ? ["warning: could not check the clocks of the nodes."] : []),
@@ -94,8 +94,8 @@ function losses(copy: ClusterCopy, { nowMs }: LoadPlan): string[] {
   const age = isDated ? `, ${formatDuration(nowMs - copy.wallMs)} ago` : "";
   const all = [
     `every write since the copy was made${age}; counters kept with INCR go back`,
-    "waiters, tickets, sessions, BIND locks, Redlock locks, and keys that expire within the hold",
-    "locks taken since then without a TTL, or with a lease longer than the hold: stop their owners",
+    "waiters, tickets, sessions, BIND locks, Redlock locks, and keys that expire within the write freeze",
+    "locks taken since then without a TTL, or with a lease longer than the write freeze: stop their owners",
     ...copy.omissions.map(omissionText),
   ];
   if (copy.missingSlots.size > 0) {

@@ -74,7 +74,10 @@ suite(
       scene.lose(5, 6);
 
       for (const words of [HOLD, `EMPTY ${HOLD}`, "HOLD 304999"]) {
-        scene.assertRefused(`1 ${words}`, /^ERR the hold is too short: .* use HOLD 305000 or more/);
+        scene.assertRefused(
+          `1 ${words}`,
+          /^ERR the write freeze is too short: .* use HOLD 305000 or more/,
+        );
       }
 
       assert.is(scene.progress, "[]");
@@ -118,7 +121,7 @@ suite(
 
       scene.assertRefused(`1 ${HOLD}`, /leases of up to 60000 ms/);
       const plan = scene.abandon("1 HOLD 60000 DRYRUN");
-      assert.match(textOf(plan["warnings"] ?? null), /Could not fully check the hold/);
+      assert.match(textOf(plan["warnings"] ?? null), /Could not fully check the write freeze/);
     });
 
     test("[R1] without a surviving replica, the write freeze is checked against the other groups, and the plan says so", () => {
@@ -131,7 +134,7 @@ suite(
 
       assert.match(
         textOf(plan["warnings"] ?? null),
-        /Could not check the hold against the leases in group 1/,
+        /Could not check the write freeze against the leases in group 1/,
       );
     });
 

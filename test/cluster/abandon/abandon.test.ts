@@ -57,7 +57,10 @@ suite("cluster/abandon", (test) => {
 
     assert.is(reply["survivor"], 4);
     assert.match(textOf(reply["lost"] ?? null), /writes that node 4 had not received/);
-    assert.match(textOf(reply["lost"] ?? null), /granted twice .* the hold of 1000 milliseconds/);
+    assert.match(
+      textOf(reply["lost"] ?? null),
+      /granted twice .* the write freeze of 1000 milliseconds/,
+    );
     world.pass(800);
     assert.match(textOf(scene.run(put(LOCK))), /^TRYAGAIN /);
     assert.is(scene.run(get(LIVE)), "kept");
@@ -415,7 +418,10 @@ suite("cluster/abandon", (test) => {
     assert.match(textOf(split.admin(1, "paxos.abandon 1 DRYRUN")), /"hold-ms",3600000\b/);
     split.record(1, "tenant set c note lease 7200000");
     assert.match(textOf(split.admin(1, "paxos.abandon 1 DRYRUN")), /"hold-ms",7200000\b/);
-    assert.match(textOf(split.admin(1, "paxos.abandon 1 HOLD 3600000")), /hold is too short/);
+    assert.match(
+      textOf(split.admin(1, "paxos.abandon 1 HOLD 3600000")),
+      /write freeze is too short/,
+    );
     assert.match(textOf(split.admin(1, "paxos.abandon 1 HOLD 2000 FORCEHOLD")), /"hold-ms",2000/);
     world.pass(1_000);
 

@@ -127,7 +127,7 @@ export class AbandonOperator {
       if (holdMs === DRY_HOLD_MS) {
         throw new Violation(
           "a dry run changes nothing",
-          `group ${group} has the hold of a dry run`,
+          `group ${group} has the write freeze of a dry run`,
         );
       }
       // Faults may set most clocks wrong, but not by years.
@@ -178,7 +178,7 @@ export class AbandonOperator {
     this.#send(group, words, (reply) => {
       if (isError(reply)) {
         if (isForced && reply.text.startsWith("ERR ")) known.forced -= 1;
-        if (!reply.text.includes("the hold is too short")) return;
+        if (!reply.text.includes("the write freeze is too short")) return;
         this.#cluster.tally.add("short holds refused");
         known.shortHoldsLeft -= 1;
         return;
@@ -187,7 +187,7 @@ export class AbandonOperator {
       const holdMs = abandonedRecord(this.#cluster.map, group)?.holdMs;
       if (isKnown && holdMs === SHORT_HOLD_MS && known.forced === 0) {
         const what = `a survivor of group ${group} shows a longer lease`;
-        throw new Violation("a hold that is known to be too short is refused", what);
+        throw new Violation("a write freeze that is known to be too short is refused", what);
       }
     });
   }
@@ -209,7 +209,10 @@ export class AbandonOperator {
     events.in(Math.max(0, leftMs) * 1000, () => {
       const key = keys.find((one) => this.#locks.wasGranted(one, confirmedMs));
       if (key !== undefined)
-        throw new Violation("a longer hold takes effect [A5]", `${key} was granted during it`);
+        throw new Violation(
+          "a longer write freeze takes effect [A5]",
+          `${key} was granted during it`,
+        );
     });
   }
 
