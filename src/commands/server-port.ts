@@ -80,7 +80,7 @@ export interface ServerPort {
   /** What PAXOS.STATUS reports. */
   status(): NodeStatus;
   /** Null unless a restore or abandon keeps some keys from being served. */
-  recovery(): RestoreStatus | null;
+  restoreStatus(): RestoreStatus | null;
   /** Null unless the node must reject all commands on keys. It is cheap enough to call for each command. */
   incompleteRestore(): "awaiting" | "loading" | null;
   groupStatistics(): readonly GroupStatistics[];

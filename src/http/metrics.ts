@@ -234,12 +234,12 @@ const ROWS: readonly Row[] = [
   {
     name: "paxlock_restore_incomplete",
     help: "1 while the cluster awaits a restore or loads its data",
-    read: (server) => [[Number((server.recovery()?.state ?? "held") !== "held")]],
+    read: (server) => [[Number((server.restoreStatus()?.state ?? "held") !== "held")]],
   },
   {
     name: "paxlock_write_hold_remaining_seconds",
     help: "Time until keys are served again after a restore or PAXOS.ABANDON; 0 without a write freeze",
-    read: (server) => [[(server.recovery()?.holdMs ?? 0) / 1000]],
+    read: (server) => [[(server.restoreStatus()?.holdMs ?? 0) / 1000]],
   },
   {
     name: "paxlock_history_sink_up",

@@ -139,7 +139,7 @@ export function createServerPort(options: ServerPortOptions): ServerPort {
     desiredNodes: () => node.balancer.desiredNodes,
     history: () => node.history.status(),
     status: () => node.status(),
-    recovery: () => restoreStatus(node),
+    restoreStatus: () => restoreStatus(node),
     incompleteRestore: () => incompleteRestore(node),
     statistics: () => {
       const storage = options.storage.statistics();

@@ -235,7 +235,7 @@ export function fakeServer(
     electionTimeoutMs: 600,
     password: () => "",
     usersState: () => "confirmed",
-    recovery: () => null,
+    restoreStatus: () => null,
     incompleteRestore: () => null,
     user: () => null,
     tenants: {

@@ -4,9 +4,9 @@ import type { Reply } from "../../base/reply.ts";
 import { OK, status } from "../../base/reply.ts";
 
 /** Returns the OK reply of PAXOS.HEALTH. A node counts as healthy during a restore, so that the operator can reach it. */
-export function healthyReply(recovery: RestoreStatus | null): Reply {
-  if (recovery === null) return OK;
-  const { state, holdMs } = recovery;
+export function healthyReply(restore: RestoreStatus | null): Reply {
+  if (restore === null) return OK;
+  const { state, holdMs } = restore;
   return status(state === "held" ? `OK held for ${holdMs} ms` : `OK restore ${state}`);
 }
 

@@ -281,7 +281,7 @@ function paxlockFields(server: ServerPort): readonly Field[] {
   const groups = server.groupStatistics();
   const hosted = groups.filter(({ isHosted }) => isHosted);
   const locks = server.locks.statistics();
-  const recovery = server.recovery();
+  const restore = server.restoreStatus();
   const fields: Field[] = [
     ["paxlock_version", server.version],
     ["node_id", server.nodeId],
@@ -299,8 +299,8 @@ function paxlockFields(server: ServerPort): readonly Field[] {
     ["lock_chores", locks.cleanups],
     ["lock_waiters", locks.waiters],
     ["lock_deadlocks", locks.deadlocks],
-    ["recovery_state", recovery?.state ?? "none"],
-    ["recovery_hold_ms", recovery?.holdMs ?? 0],
+    ["recovery_state", restore?.state ?? "none"],
+    ["recovery_hold_ms", restore?.holdMs ?? 0],
     ["disk_commits", statistics.commits],
     ["disk_commit_usec_avg", averageCommit],
   ];

@@ -60,11 +60,11 @@ export function clusterProblems(cluster: ClusterView, atMs = Date.now()): Proble
         ...(down && { advice: outageText(down, atMs) }),
       };
     });
-  // A recovery is planned, so `paxlock status` only warns. Clients get no locks meanwhile.
-  const recovery = restoreWarnings(cluster.nodes);
-  const listedApart = [...recovery, ...agentWarnings(cluster.nodes)];
+  // A restore or abandon is planned, so `paxlock status` only warns. Clients get no locks meanwhile.
+  const restoring = restoreWarnings(cluster.nodes);
+  const listedApart = [...restoring, ...agentWarnings(cluster.nodes)];
   return [
-    ...each("critical", [...cluster.problems, ...recovery]),
+    ...each("critical", [...cluster.problems, ...restoring]),
     ...toleranceProblems(cluster),
     ...each(
       "warning",
