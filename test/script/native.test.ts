@@ -112,6 +112,14 @@ suite(
       }
     });
 
+    test("the catalogue's cache is limited in bytes, so long scripts cannot fill the heap", () => {
+      const long = (index: number): string => `${index}`.padEnd(1024 * 1024);
+      const first = factsOf(long(0));
+      assert.ok(factsOf(long(0)) === first);
+      for (let index = 1; index <= 32; index += 1) factsOf(long(index));
+      assert.ok(factsOf(long(0)) !== first);
+    });
+
     test("the catalogue names a script's library and purpose", () => {
       const expected = new Map([
         ["redlock 5 acquire", ["redlock", "acquire"]],

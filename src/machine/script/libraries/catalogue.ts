@@ -38,6 +38,9 @@ const LIBRARIES = [
 /** The longest known acquire script has about 3 KB. */
 const PATTERN_BYTES_MAX = 8 * 1024;
 
+/** The cache also keeps the bodies of rejected and flushed scripts, which no memory limit counts. */
+const CACHED_BYTES_MAX = SCRIPTS_KNOWN_MAX * PATTERN_BYTES_MAX;
+
 /** What the catalogue knows about a script. For an unknown script, every field but the first two is null or false. */
 export interface ScriptFacts {
   readonly body: string;
@@ -65,12 +68,17 @@ const BY_SHA = new Map(
 /** Building this map takes 30 ms, so it is deferred from startup to the first script. */
 let byForm: ReadonlyMap<string, ListedScript> | undefined;
 const cache = new Map<string, ScriptFacts>();
+let cachedBytes = 0;
 
 /** The result depends only on the arguments, so all nodes of a simulation can share the cache. */
 export function recognise(sha: string, body: string): ScriptFacts {
   let facts = cache.get(sha);
   if (facts?.body !== body) {
-    if (cache.size >= SCRIPTS_KNOWN_MAX) cache.clear();
+    if (cache.size >= SCRIPTS_KNOWN_MAX || cachedBytes + body.length > CACHED_BYTES_MAX) {
+      cache.clear();
+      cachedBytes = 0;
+    }
+    cachedBytes += body.length;
     cache.set(sha, (facts = examine(sha, body)));
   }
   return facts;
