@@ -381,7 +381,9 @@ export class Connection implements ReplyOwner, Subscriber, AnonymousClient {
   }
 
   resolved(pending: PendingReply): void {
-    if (pending.started !== null) finishStarted(pending, pending.reply);
+    let bytes = replyBytes(pending.reply, REPLY_BYTES_MAX);
+    pending.started?.finish(bytes);
+    pending.started = null;
     if (this.lifecycle.isClosed) return;
     const wasBlocked = pending === this.input.blocked;
     if (wasBlocked && this.stream !== null && this.#isLeftToAgent(pending.reply)) {
@@ -389,7 +391,10 @@ export class Connection implements ReplyOwner, Subscriber, AnonymousClient {
       return this.stream.waitStopped();
     }
     if (wasBlocked) this.input.unblock();
-    pending.reply = sendable(pending.reply);
+    if (bytes > REPLY_BYTES_MAX) {
+      pending.reply = sendable(pending.reply);
+      bytes = replyBytes(pending.reply, REPLY_BYTES_MAX);
+    }
     if (pending.silent && isError(pending.reply))
       this.#host.counters.countError(pending.reply, this.session);
     const nowMs = this.#host.nowMs();
@@ -397,12 +402,12 @@ export class Connection implements ReplyOwner, Subscriber, AnonymousClient {
       this.#host.paused(nowMs - pending.startedAtMs);
     this.#logIfSlow(pending.args, pending.startedAtMs, nowMs);
     pending.args = NO_ARGUMENTS;
-    if (pending.isHeavy) this.#heavyAnswered(pending);
+    if (pending.isHeavy) this.#heavyAnswered(pending, bytes);
     if (pending.silent) {
       // A stream must learn that its login has failed.
       if (!isError(pending.reply)) pending.reply = null;
     } else if (pending.fresh) {
-      this.#output.queue.holds(pending, replyBytes(pending.reply, REPLY_BYTES_MAX));
+      this.#output.queue.holds(pending, bytes);
     }
     this.#output.writeReady();
     // Testing the pause reasons here and in `flush` saves function calls on every request.
@@ -420,10 +425,10 @@ export class Connection implements ReplyOwner, Subscriber, AnonymousClient {
     return this.input.blocker?.isRepeatable === true && this.stream?.isResumable === true;
   }
 
-  #heavyAnswered({ reply, startedAtMs }: PendingReply): void {
+  #heavyAnswered({ reply, startedAtMs }: PendingReply, bytes: number): void {
     // A timeout does not count as late, so that a pipeline fails quickly during an outage.
     const tookMs = causeOf(reply) === undefined ? this.#host.nowMs() - startedAtMs : 0;
-    this.input.window.answered(replyBytes(reply, REPLY_BYTES_MAX), tookMs);
+    this.input.window.answered(bytes, tookMs);
   }
 
   #encode(pending: PendingReply): void {
