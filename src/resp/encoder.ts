@@ -24,7 +24,7 @@
  */
 import { assert, present, unreachable } from "../base/assert.ts";
 import { cText } from "../base/encoding/bytes.ts";
-import type { MapReply, Reply } from "../base/reply.ts";
+import type { Reply } from "../base/reply.ts";
 import { OK } from "../base/reply.ts";
 import { formatDouble } from "./double.ts";
 import type { LatinBuffer } from "./latin-buffer.ts";
@@ -48,13 +48,20 @@ const BLOCK_BYTES_MIN = 128;
 /** Limits the initial buffer size, so that one large reply does not make later buffers large. */
 const BLOCK_BYTES_MAX = 16 * 1024;
 
-/** Room for `$`, the length and both CRLFs of a bulk string. */
-const BULK_OVERHEAD_BYTES = 24;
+/** Room for any header, or for the header and the final CRLF of a bulk string. */
+const OVERHEAD_BYTES = 24;
 
 /** Up to this length, a loop is faster than calling `latin1Write`. */
 const LOOP_CHARACTERS_MAX = 20;
 
 const EMPTY = Buffer.alloc(0) as LatinBuffer;
+
+/** The items of a map are its entries, and `next` then counts keys and values. */
+interface OpenAggregate {
+  readonly items: readonly Reply[];
+  readonly isMap: boolean;
+  next: number;
+}
 
 /** Encodes replies into a growing buffer. */
 export class ReplyWriter {
@@ -63,7 +70,7 @@ export class ReplyWriter {
   #firstBlockBytes = BLOCK_BYTES_MIN;
 
   /** The stack of partly written aggregates, outermost first. Empty between replies. */
-  readonly #open: { readonly items: readonly Reply[]; next: number }[] = [];
+  readonly #open: OpenAggregate[] = [];
 
   /** Bytes written since the last {@link take}. */
   get length(): number {
@@ -137,7 +144,7 @@ export class ReplyWriter {
         }
         if (protocol === 2) this.#header(STAR, reply.entries.length * 2);
         else this.#header(0x25, reply.entries.length);
-        this.#open.push({ items: flatten(reply.entries), next: 0 });
+        this.#open.push({ items: reply.entries, isMap: true, next: 0 });
         return;
       case "set":
         this.#aggregate(protocol === 2 ? STAR : 0x7e, reply.items, protocol);
@@ -165,7 +172,7 @@ export class ReplyWriter {
     this.#header(type, items.length);
     let next = 0;
     while (next < items.length && this.#frequent(items[next] ?? null, protocol)) next += 1;
-    if (next < items.length) this.#open.push({ items, next });
+    if (next < items.length) this.#open.push({ items, isMap: false, next });
   }
 
   /**
@@ -176,9 +183,11 @@ export class ReplyWriter {
     const open = this.#open;
     while (open.length > 0) {
       const frame = present(open.pop(), "an open aggregate");
-      const { items } = frame;
-      for (let next = frame.next; next < items.length; next += 1) {
-        const item = items[next] ?? null;
+      const { items, isMap } = frame;
+      const end = isMap ? 2 * items.length : items.length;
+      for (let next = frame.next; next < end; next += 1) {
+        const item =
+          (isMap ? (items[next >> 1] as readonly Reply[])[next & 1] : items[next]) ?? null;
         if (this.#frequent(item, protocol)) continue;
         // The item may be a nested aggregate, so save the position and resume after it.
         frame.next = next + 1;
@@ -209,35 +218,21 @@ export class ReplyWriter {
     this.#header(0x3d, text.length + 4);
     // A script may return any format. Like Redis, cut it at a NUL or after three bytes, and pad it with spaces.
     this.#ascii(`${cText(format, 3).padEnd(3)}:`);
-    this.#text(text);
+    this.#ascii(text);
     this.#ascii("\r\n");
   }
 
   #bulk(text: string): void {
-    this.#reserve(text.length + BULK_OVERHEAD_BYTES);
-    this.#header(DOLLAR, text.length);
-    this.#text(text);
+    this.#reserve(text.length + OVERHEAD_BYTES);
     const block = this.#block;
-    block[this.#length] = CR;
-    block[this.#length + 1] = LF;
-    this.#length += 2;
+    const start = writeHeader(block, this.#length, DOLLAR, text.length);
+    this.#length = endLine(block, writeText(block, start, text));
   }
 
   /** Writes a type byte, an integer and CRLF. */
   #header(type: number, value: number): void {
-    if (value >= 0 && value <= 99) {
-      this.#reserve(5);
-      const block = this.#block;
-      let at = this.#length;
-      block[at++] = type;
-      if (value > 9) block[at++] = ZERO + Math.trunc(value / 10);
-      block[at++] = ZERO + (value % 10);
-      block[at++] = CR;
-      block[at++] = LF;
-      this.#length = at;
-      return;
-    }
-    this.#line(type, String(value));
+    this.#reserve(value >= 0 && value <= 99 ? 5 : OVERHEAD_BYTES);
+    this.#length = writeHeader(this.#block, this.#length, type, value);
   }
 
   /** Writes a type byte, a line of text and CRLF. CR and LF in the text become spaces. */
@@ -250,28 +245,12 @@ export class ReplyWriter {
       const code = text.charCodeAt(index);
       block[at++] = code === CR || code === LF ? SPACE : code;
     }
-    block[at++] = CR;
-    block[at++] = LF;
-    this.#length = at;
+    this.#length = endLine(block, at);
   }
 
   #ascii(text: string): void {
     this.#reserve(text.length);
-    this.#text(text);
-  }
-
-  /** Writes the low byte of each character. */
-  #text(text: string): void {
-    if (text.length > LOOP_CHARACTERS_MAX) {
-      this.#reserve(text.length);
-      this.#length += this.#block.latin1Write(text, this.#length, text.length);
-      return;
-    }
-    this.#reserve(text.length);
-    const block = this.#block;
-    const at = this.#length;
-    for (let index = 0; index < text.length; index += 1) block[at + index] = text.charCodeAt(index);
-    this.#length = at + text.length;
+    this.#length = writeText(this.#block, this.#length, text);
   }
 
   /** Makes room for `bytes` more. The buffer doubles, so each byte is copied less than twice on average. */
@@ -292,15 +271,29 @@ export function encodeReply(reply: Reply, protocol: Protocol): Buffer {
   return writer.take();
 }
 
-/** `Array.prototype.flat` takes twenty times as long. */
-function flatten(entries: MapReply["entries"]): Reply[] {
-  const items = new Array<Reply>(2 * entries.length);
-  let at = 0;
-  for (const entry of entries) {
-    items[at++] = entry[0];
-    items[at++] = entry[1];
-  }
-  return items;
+// These functions need enough room in `block`, and return the offset after the written bytes.
+
+function writeHeader(block: LatinBuffer, start: number, type: number, value: number): number {
+  let at = start;
+  block[at++] = type;
+  if (value < 0 || value > 99) return endLine(block, writeText(block, at, String(value)));
+  if (value > 9) block[at++] = ZERO + Math.trunc(value / 10);
+  block[at++] = ZERO + (value % 10);
+  return endLine(block, at);
+}
+
+/** Writes the low byte of each character. */
+function writeText(block: LatinBuffer, start: number, text: string): number {
+  const { length } = text;
+  if (length > LOOP_CHARACTERS_MAX) return start + block.latin1Write(text, start, length);
+  for (let index = 0; index < length; index += 1) block[start + index] = text.charCodeAt(index);
+  return start + length;
+}
+
+function endLine(block: LatinBuffer, at: number): number {
+  block[at] = CR;
+  block[at + 1] = LF;
+  return at + 2;
 }
 
 /** `Array.isArray` that narrows a readonly array too. */
