@@ -259,8 +259,9 @@ class HeldLeadership implements Leadership {
     return this.#holding.release();
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.resign();
+  get [Symbol.asyncDispose](): () => Promise<void> {
+    this.#holding.enterBlock();
+    return async () => this.resign();
   }
 }
 

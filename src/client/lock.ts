@@ -132,8 +132,9 @@ class HeldBase implements Held {
     return this.#holding.release();
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.#holding.release();
+  get [Symbol.asyncDispose](): () => Promise<void> {
+    this.#holding.enterBlock();
+    return async () => void (await this.#holding.release());
   }
 }
 

@@ -1,5 +1,6 @@
-/** `close()` never releases a lock under a running callback. */
+/** `close()` never releases a lock under a running callback or `await using` block. */
 import { once } from "node:events";
+import { setImmediate } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { ClientClosedError, LockLostError } from "../../src/client/errors.ts";
 import { suite } from "../support/suite.ts";
@@ -61,6 +62,25 @@ suite("client/close", (test) => {
     await closed;
     assert.equal(writes, ["LOCK.ACQUIRE", "LOCK.RENEW", "LOCK.RELEASE"]);
   });
+
+  for (const method of ["acquire", "campaign"] as const)
+    test(`await using keeps the lock of ${method} until its block ends`, async () => {
+      const { client, writes } = grantingClient();
+      const election = client.elect("k", { candidate: "me", ttlMs: 600_000 });
+      let closed: Promise<unknown>;
+      {
+        await using lock = await (method === "campaign"
+          ? election.campaign({ waitMs: 0 })
+          : client.acquire("k", { ttlMs: 600_000 }));
+        closed = client.close().then(() => writes.push("closed"));
+        assert.ok(lock.signal.aborted);
+        await setImmediate();
+        writes.push("stopped");
+      }
+
+      await closed;
+      assert.equal(writes, ["LOCK.ACQUIRE", "stopped", "LOCK.RELEASE", "closed"]);
+    });
 
   test("a handle is signalled and then released", async () => {
     const { client, writes } = grantingClient();

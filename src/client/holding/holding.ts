@@ -30,9 +30,10 @@ export class Holding implements Releasable {
   readonly #lease: Lease;
   readonly #keeper: SessionKeeper | null;
   readonly #watch: HoldWatch;
-  readonly #isForCallback: boolean;
+  /** True if a callback or an `await using` block will release the lock when it ends. */
+  #isInBlock: boolean;
   #release: Promise<boolean> | null = null;
-  /** Set if the client is closing while the callback runs. */
+  /** Set if the client is closing while the block runs. */
   #closed: LockLostError | null = null;
   /** Called when nothing is left to release. */
   #onFinished: (() => void) | null = null;
@@ -68,7 +69,7 @@ export class Holding implements Releasable {
     this.owner = owner;
     this.isLeftAfterLoss = settings.reentrant || acquisition.together;
     this.#acquisition = acquisition;
-    this.#isForCallback = isForCallback;
+    this.#isInBlock = isForCallback;
     tools.holdings.add(this);
     const lease = new Lease(
       tools.clock,
@@ -146,6 +147,11 @@ export class Holding implements Releasable {
     await this.#lease.renew(ttlMs, data);
   }
 
+  /** Call it from the getter of `Symbol.asyncDispose`, which `await using` reads when its block begins. */
+  enterBlock(): void {
+    this.#isInBlock = true;
+  }
+
   /** Releases the lock once. Later calls return the same result. */
   release(): Promise<boolean> {
     return (this.#release ??= this.#releaseOnce());
@@ -168,10 +174,10 @@ export class Holding implements Releasable {
 
   /**
    * Tells the program to stop, because the client is closing, and resolves after the release. The lock of a running
-   * callback is renewed until the callback has ended and released it. Call it only once.
+   * block is renewed until the block has ended and released it. Call it only once.
    */
   async closeDown(): Promise<void> {
-    if (!this.#isForCallback || this.#release !== null) {
+    if (!this.#isInBlock || this.#release !== null) {
       this.#lease.lose("client-closed");
       await this.release();
       return;
@@ -264,7 +270,7 @@ export class Holding implements Releasable {
     }).catch(() => undefined);
     if (!this.isLeftAfterLoss) {
       ledger.leave(acquisition);
-      if (!this.#isForCallback || !isStillTaken(error)) this.#finish();
+      if (!this.#isInBlock || !isStillTaken(error)) this.#finish();
     }
     this.#lost.abort(() => error);
   }
