@@ -280,24 +280,26 @@ public final class Contracts {
     equal(call("EXISTS", "block"), 0L);
   }
 
-  /** Close releases only the handles of its own thread. */
+  /** Close releases no handle, because any thread may work under it. */
   private static void closeWithHandles() throws Exception {
     var client = new Paxlock(Duration.ofMinutes(5), "redis://127.0.0.1:" + port);
     var passed = start(() -> client.acquire("theirs", Duration.ZERO)).get();
     var closer = start(() -> {
       var own = client.acquire("own", Duration.ZERO);
       client.close();
+      equal(call("LOCK.CHECK", "own", "" + own.token()), 1L);
       fails(LockLostException.class, own::close);
       return null;
     });
     var lost = new CountDownLatch(1);
     passed.onLost(lost::countDown);
     lost.await();
-    locks.acquire("own", Duration.ofSeconds(40)).close();
+    Thread.sleep(200);
     equal(call("LOCK.CHECK", "theirs", "" + passed.token()), 1L);
     fails(LockLostException.class, passed::close);
     closer.get();
     equal(call("EXISTS", "theirs"), 0L);
+    equal(call("EXISTS", "own"), 0L);
   }
 
   private static Object turn(Lock lock) {

@@ -153,14 +153,12 @@ final class Hold {
   synchronized boolean onClientClosed() {
     if (timer == null) return true; // The acquisition fails, and withdraws.
     String reason = "the client was closed";
-    boolean isOwn = thread == Thread.currentThread();
-    if (isBlock && thread.isAlive()) {
-      signal(reason);
-      return !isOwn;
+    if (isBlock && thread.isAlive()) signal(reason);
+    else {
+      end(reason);
+      if (isBlock) release(false); // Any thread may still work under a handle.
     }
-    end(reason);
-    if (isBlock || isOwn) release(false);
-    return true;
+    return thread != Thread.currentThread();
   }
 
   /** Stops the renewal, and signals the holder. Only the first reason counts. */

@@ -228,12 +228,10 @@ public final class Paxlock implements AutoCloseable {
 
   /**
    * Ends all waits and observers with {@link ClosedException}, and reports every held lock as lost.
-   * Then waits for up to 10 seconds until the locks are released.
+   * Then waits for up to 10 seconds until the locks that other threads acquired are released.
    *
    * <p>A {@link DistributedLock} is renewed until its thread unlocks it, even after this method has
-   * returned. Those of the calling thread are not waited for. A {@link Lock} that the calling
-   * thread acquired is released at once. Any other is no longer renewed, and ends when it is closed
-   * or expires.
+   * returned. A {@link Lock} is no longer renewed, and ends when it is closed or expires.
    */
   @Override
   public void close() {
