@@ -73,6 +73,12 @@ class LockObjects(unittest.IsolatedAsyncioTestCase):
         for function in lambda: asyncio.sleep(0), lambda: generator(), contextlib.contextmanager(generator):
             self.assertRaises(TypeError, self.locks.lock(self.key)(function))
 
+    async def test_a_decorator_cancels_the_tasks_that_a_function_returns(self):
+        task = asyncio.create_task(asyncio.sleep(600))
+        self.assertRaises(TypeError, self.locks.lock(self.key)(lambda: asyncio.gather(task)))
+        await asyncio.wait([task], timeout=30)
+        self.assertTrue(task.cancelled())
+
     def test_the_garbage_collector_releases_nothing(self):
         Paxlock(URL, ttl=3).lock(self.key).__enter__()
         gc.collect()
@@ -90,6 +96,20 @@ class LockObjects(unittest.IsolatedAsyncioTestCase):
         loop.close()
         server.delete(self.key)
         until(lambda: not queue(self.key) and not self.is_taken())
+
+    def test_a_block_whose_event_loop_was_closed_is_no_longer_renewed(self):
+        async def work():
+            async with lock:
+                entered.set_result(None)
+                await asyncio.sleep(600)
+
+        loop, lock = asyncio.new_event_loop(), self.locks.async_lock(self.key, ttl=3)
+        loop.set_exception_handler(lambda *_: None)
+        entered = loop.create_future()
+        loop.create_task(work())
+        loop.run_until_complete(entered)
+        loop.close()
+        until(lambda: lock.lost.is_set() and not self.is_taken())
 
     def test_a_handle_is_used_once(self):
         lock = self.locks.lock(self.key)
@@ -149,14 +169,23 @@ class LockObjects(unittest.IsolatedAsyncioTestCase):
         # Requests that are sent at about the same time may overtake each other.
         self.assertLess(order.index(64), order.index(199))
 
-    def test_close_releases_own_handles_and_those_of_ended_threads(self):
-        own, orphan = self.locks.lock(self.key).acquire(), self.locks.lock(f"{self.key}-orphan")
-        thread = threading.Thread(target=orphan.acquire)
+    def test_close_releases_no_handle_because_any_thread_may_work_under_it(self):
+        def work():
+            own.lost.wait()
+            time.sleep(0.2)
+            taken.append(server.exists(own.key, passed.key))
+            with contextlib.suppress(LockLost):
+                passed.release()
+
+        own, passed, taken = self.locks.lock(self.key).acquire(), self.locks.lock(f"{self.key}-passed"), []
+        thread = threading.Thread(target=passed.acquire)
         thread.start()
         thread.join()
+        threading.Thread(target=work).start()
         self.locks.close()
-        self.assertEqual(server.exists(own.key, orphan.key), 0)
+        self.assertEqual(taken, [2])
         self.assertRaises(LockLost, own.release)
+        self.assertEqual(server.exists(own.key, passed.key), 0)
         self.assertRaises(Closed, next, self.locks.observe(self.key))
         until(lambda: threads() == 0)
 

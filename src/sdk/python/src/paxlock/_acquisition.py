@@ -173,12 +173,8 @@ class Acquisition:
         if self.give_up(Closed()) or self._is_released:
             return True
         self.lose(str(Closed()), keeps_renewing=self.is_block)
-        is_here = self.thread is threading.current_thread()
-        is_own = is_here and (self.task is None or self.task is current_task() or self.task.get_loop().is_closed())
-        if not self.is_block and (is_own or not self.thread.is_alive()):
-            self.release(may_block=False)
-            return True
-        return not (is_own or (is_here and is_blocking))  # Other tasks cannot run while their thread blocks.
+        # The caller cannot release its own locks while it waits. If it blocks, neither can its thread's other tasks.
+        return not (self.thread is threading.current_thread() and (is_blocking or self.task in (None, current_task())))
 
     async def proclaim(self, data: str) -> None:
         more = self.core.nodes.encode("DATA", data)
@@ -192,8 +188,12 @@ class Acquisition:
         self._keeper = self.core.loop.current
         self.core.listener.add(self)
         while self.is_renewed():
-            if self.task and self.task.get_loop().is_closed() and self.give_up(Cancelled("the event loop has ended")):
-                break  # The waiting task can never take the grant.
+            if self.task and self.task.get_loop().is_closed():
+                if self.give_up(Cancelled("the event loop has ended")):
+                    break  # The waiting task can never take the grant.
+                if self.is_block and not self.task.done():
+                    self.lose("the event loop has ended")  # The block can never release its lock.
+                    break
             due, limit = self._deadline - self.terms.ttl * 2 / 3, min(self._deadline, self._hold_end)
             try:
                 if time.monotonic() < due:

@@ -155,7 +155,8 @@ class Paxlock:
     def close(self) -> None:
         """Ends all waits and observers, and signals a loss to all holders. Later calls raise Closed.
 
-        Waits for up to 10 seconds until the locks are released. A running block keeps its lock until it ends.
+        Releases no lock, but waits for up to 10 seconds until other threads have released theirs. A running block keeps
+        its lock until it ends. A handle is no longer renewed.
         """
         if closing := self._core().close(is_blocking=True):
             futures.wait([closing], CLOSE_TIME + 1)

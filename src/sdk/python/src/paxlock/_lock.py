@@ -129,6 +129,8 @@ class BlockingLock(Lock):
             body = getattr(result, "gen", result) if type(result).__module__ == "contextlib" else result
             if inspect.iscoroutine(body):
                 body.close()
+            elif asyncio.isfuture(body):
+                body.cancel()
             elif not (inspect.isgenerator(body) or inspect.isasyncgen(body)):
                 return result
             raise TypeError(message)
