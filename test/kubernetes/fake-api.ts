@@ -1,4 +1,4 @@
-/** The Kubernetes API in memory, with the conflicts of the real one. */
+/** The Kubernetes API in memory, with the conflicts of the real one. Like that, it omits empty data. */
 import { ApiFailure, HTTP, type Api, type Resources } from "../../src/cli/kubernetes/api.ts";
 
 interface Stored {
@@ -33,7 +33,7 @@ export class FakeApi {
     );
     this.resources.set(key, {
       metadata: { resourceVersion: String((this.#version += 1)) },
-      data: Object.fromEntries(data),
+      ...(data.length > 0 && { data: Object.fromEntries(data) }),
     });
     return this.resources.get(key) as Resources[typeof kind];
   };
@@ -45,7 +45,7 @@ export class FakeApi {
     ]);
     this.resources.set(`secrets/${name}`, {
       metadata: { resourceVersion: String((this.#version += 1)) },
-      data: Object.fromEntries(data) as object,
+      ...(data.length > 0 && { data: Object.fromEntries(data) as object }),
     });
   }
 

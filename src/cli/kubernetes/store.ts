@@ -44,7 +44,7 @@ export class Store {
       return this.#api(method, reference, body);
     const secret = reference as Reference<"secrets">;
     let reply = method === "GET" ? await this.#api(method, secret) : null;
-    if (reply === null || JSON.stringify(reply.data) !== this.#lastRead?.get(key)) {
+    if (reply?.data === undefined || JSON.stringify(reply.data) !== this.#lastRead?.get(key)) {
       // The store is read first, so that older contents cannot overwrite newer ones.
       const store = await this.#read();
       const stored = store.get(key);
