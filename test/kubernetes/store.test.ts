@@ -7,6 +7,7 @@ import { suite } from "../support/suite.ts";
 import { FakeApi } from "./fake-api.ts";
 
 const RENDERED = ["admin", "tls", "ca", "app"];
+const APP = { name: "app", namespace: "shop" };
 
 class Release extends FakeApi {
   constructor() {
@@ -19,12 +20,12 @@ class Release extends FakeApi {
   }
 
   /** Starts a Job or a watcher. */
-  async start(apps = ["app"]): Promise<Store> {
+  async start(apps = ["app"], hasOwnCertificate = false): Promise<Store> {
     const settings = {
       ...{ name: "paxlock", foundingRecord: "founded", trust: { name: "tls" } },
-      certificates: { store: { name: "ca" } } as CertificateSettings,
+      certificates: hasOwnCertificate ? null : ({ store: { name: "ca" } } as CertificateSettings),
       admin: { secret: { name: "admin" } } as Login,
-      users: apps.map((name) => ({ secret: { name } }) as User),
+      users: apps.map((name) => ({ secret: { name, namespace: "shop" } }) as User),
     };
     const store = new Store(this.api, settings, () => undefined);
     await store.restore();
@@ -51,9 +52,9 @@ suite("kubernetes/store", (test) => {
     const release = new Release();
     const [{ api }, other] = [await release.start(), await release.start()];
     for (const value of ["first", "second"]) {
-      await (await Secret.read(api, { name: "app" })).update({ value });
+      await (await Secret.read(api, APP)).update({ value });
       release.replace();
-      assert.is((await Secret.read(other.api, { name: "app" })).get("value"), value);
+      assert.is((await Secret.read(other.api, APP)).get("value"), value);
     }
   });
 
@@ -67,6 +68,16 @@ suite("kubernetes/store", (test) => {
     release.replace();
     await release.start(["deleted", "app"]);
     assert.equal(release.values, ["edited", "edited", "edited", ""]);
+  });
+
+  test("the chart's CA survives a change to the operator's certificate that a replacing tool reverts", async () => {
+    const release = new Release();
+    for (const name of RENDERED) release.putSecret(name, { value: name });
+    await release.start();
+    await release.start(["app"], true);
+    release.replace();
+    await release.start();
+    assert.equal(release.values, RENDERED);
   });
 
   test("an existing cluster whose Secrets are lost gets new ones only after the operator has created the store", async () => {

@@ -10,6 +10,9 @@ import type { SyncSettings } from "./settings.ts";
 /** The key with the hash of the values that were last applied completely. */
 const APPLIED = "_applied";
 
+/** Only the users' Secrets are named with their namespace. */
+const USER_KEY = /._/;
+
 type Settings = Pick<
   SyncSettings,
   "name" | "foundingRecord" | "trust" | "certificates" | "admin" | "users"
@@ -65,7 +68,8 @@ export class Store {
     if ((await unless(HTTP.notFound, this.#read())) === null) await this.#checkNothingIsLost();
     const store = await Secret.own(this.#api, this.#name, this.#settings.name);
     // An application that returns must not get the password that it had before its removal.
-    const removed = store.keys.filter((key) => key !== APPLIED && !this.#rendered.has(key));
+    // The chart's CA stays, because values that replace it may be reverted.
+    const removed = store.keys.filter((key) => USER_KEY.test(key) && !this.#rendered.has(key));
     await store.update(Object.fromEntries(removed.map((key) => [key, null])));
     for (const secret of this.#rendered.values()) await unlessGone(Secret.read(this.api, secret));
   }
