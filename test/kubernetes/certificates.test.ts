@@ -114,6 +114,16 @@ suite("kubernetes/certificates", (test) => {
     assert.is(secrets.certificate, certificate);
   });
 
+  test("a cluster that uses the operator's certificate gets a new CA only after its copy is deleted", async () => {
+    const secrets = new Secrets();
+    secrets.putSecret("tls-in-use", { "tls.crt": "own" });
+    secrets.putSecret("app", { "ca.pem": "own" });
+    assert.match((await secrets.sync()) ?? "", "the nodes use your own certificate");
+    assert.equal([secrets.certificate, secrets.secret("app", "ca.pem")], ["", "own"]);
+    secrets.resources.delete("secrets/tls-in-use");
+    assert.is(await secrets.sync(), null);
+  });
+
   test("a CA whose key is missing signs nothing, and can be replaced", async () => {
     const secrets = new Secrets();
     await secrets.sync();

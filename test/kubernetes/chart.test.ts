@@ -219,6 +219,7 @@ suite(
     });
 
     test("a certificate from cert-manager or a Secret replaces the chart's CA", () => {
+      const readable = find<Role>(render(), "Role", "paxlock-sync").rules?.at(-1)?.resourceNames;
       for (const tls of [{ issuerRef: { name: "ca" } }, { secret: "own" }]) {
         const resources = render({ tls });
         const { certificates, ownCertificate, trust } = settingsOf(resources);
@@ -231,6 +232,8 @@ suite(
           [null, { identity: { name }, authorities: { name } }, trust.name],
         );
         assert.is(resources.filter(({ kind }) => kind === "Secret").length, 1);
+        // A Job with the chart's CA checks whether the nodes use this copy.
+        assert.equal(readable, [trust.name]);
       }
     });
 

@@ -4,7 +4,7 @@
 {{- $written := list $name }}
 {{- if $settings.certificates }}{{ $written = concat $written (list $settings.trust.name $settings.certificates.store.name) }}{{ end }}
 {{- $created := list (print $name "-store") }}
-{{- $read := list $name }}
+{{- $read := list (print $name "-tls-in-use") }}
 {{- with $settings.ownCertificate }}
 {{- $created = append $created $settings.trust.name }}
 {{- $read = list .identity.name .authorities.name }}

@@ -2,7 +2,7 @@
 import { present } from "../../base/assert.ts";
 import { AUTHORITY_DAYS, newAuthority, newNodeIdentity } from "../init/certificates.ts";
 import { UsageError } from "../output/complain.ts";
-import type { Api } from "./api.ts";
+import { unlessGone, type Api } from "./api.ts";
 import { Secret } from "./secret.ts";
 import type { CertificateSettings, SyncSettings } from "./settings.ts";
 
@@ -32,6 +32,9 @@ export async function syncCertificates(
     );
   }
   const issued = JSON.parse(tls.get("issued") ?? "null") as Issued | null;
+  const copy = { name: `${settings.trust.name}-in-use` };
+  if (issued === null && (await unlessGone(Secret.read(api, copy))) !== null)
+    return `the nodes use your own certificate, and a new CA would cut off running pods; set tls.secret or tls.issuerRef again, or stop the cluster and delete the Secret ${copy.name}`;
   const lost = issued?.authorities.find((name) => store.get(`${name}.crt`) === undefined);
   // A new CA under that name would replace the one that has signed the pods' certificate.
   if (lost !== undefined) {
