@@ -88,6 +88,14 @@ suite("kubernetes/own-certificate", (test) => {
     }
   });
 
+  test("the CA of the nodes' certificate stays trusted, even if a stopped cluster needs none", async () => {
+    const secrets = await Secrets.installed();
+    const kept = ["tls.crt", "tls.key"].map((key) => [key, secrets.secret("own", key)] as const);
+    await secrets.issue(Object.fromEntries(kept));
+    for (let step = 0; step < 3; step += 1, secrets.nowMs += DELAY_MS) await secrets.follow();
+    for (const trusted of secrets.trusted) assert.ok(covers(trusted, secrets.certificate));
+  });
+
   test("an application keeps another CA while the nodes need it, and the nodes never trust that CA", async () => {
     const secrets = await Secrets.installed();
     const [ca = ""] = secrets.trusted;

@@ -49,8 +49,8 @@ export async function followCertificate(
   for (const client of lacking)
     await client.update({ "ca.pem": union(trusted, client.get("ca.pem")) });
 
+  const problem = problemOf(identity["tls.crt"], identity["tls.key"], wanted);
   if (Object.entries(identity).some(([key, text]) => nodes.get(key) !== text)) {
-    const problem = problemOf(identity["tls.crt"], identity["tls.key"], wanted);
     if (problem !== null)
       return `the nodes keep their certificate, because that in the Secret ${own.identity.name} ${problem}`;
     if (isRecent(ADDED)) return "the new CA must reach every pod before the new certificate";
@@ -59,7 +59,7 @@ export async function followCertificate(
 
   const exact = union(wanted);
   const surplus = clients.filter((client) => !hasAll(exact, client.get("ca.pem")));
-  if (surplus.length === 0 && hasAll(exact, trusted)) return null;
+  if (problem !== null || (surplus.length === 0 && hasAll(exact, trusted))) return null;
   if (isRecent(ADDED) || isRecent(REPLACED) || !(await isEnough(exact))) return null;
   await nodes.update({ "ca.crt": exact });
   for (const client of surplus) await client.update({ "ca.pem": exact });
