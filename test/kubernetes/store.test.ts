@@ -80,6 +80,15 @@ suite("kubernetes/store", (test) => {
     assert.equal(release.values, RENDERED);
   });
 
+  test("values do not count as applied if other values came and went while their Job ran", async () => {
+    const store = await new Release().start();
+    for (const started of [["first", "second"], ["first"]]) {
+      for (const hash of started) await store.noteStarted(hash);
+      await store.noteApplied("first");
+      assert.is((await store.applied()) === "first", started.length === 1);
+    }
+  });
+
   test("an existing cluster whose Secrets are lost gets new ones only after the operator has created the store", async () => {
     const release = new Release();
     release.resources.set("configmaps/founded", {});

@@ -7,7 +7,7 @@ import { HTTP, unless, unlessGone, type Api, type Reference } from "./api.ts";
 import { Secret, type SecretName } from "./secret.ts";
 import type { SyncSettings } from "./settings.ts";
 
-/** The key with the hash of the values that were last applied completely. */
+/** The key with the hash of the values that were last applied, after a "~" until that is complete. */
 const APPLIED = "_applied";
 
 /** Only the users' Secrets are named with their namespace. */
@@ -78,8 +78,14 @@ export class Store {
     return (await this.#read()).get(APPLIED);
   }
 
-  async noteApplied(hash: string | null): Promise<void> {
-    await (await this.#read()).update({ [APPLIED]: hash });
+  async noteStarted(hash: string): Promise<void> {
+    await (await this.#read()).update({ [APPLIED]: `~${hash}` });
+  }
+
+  /** Does nothing if a Job with other values has started meanwhile, which may have undone some of the work. */
+  async noteApplied(hash: string): Promise<void> {
+    const store = await this.#read();
+    if (store.get(APPLIED) === `~${hash}`) await store.update({ [APPLIED]: hash });
   }
 
   async #read(): Promise<Secret> {

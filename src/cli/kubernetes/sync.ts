@@ -44,7 +44,7 @@ export class Sync {
   async run(): Promise<void> {
     await this.#persist(async () => {
       await this.#store.restore();
-      await this.#store.noteApplied(null);
+      await this.#store.noteStarted(this.#settings.hash);
       await currentPassword(this.#api, this.#settings.admin);
       return null;
     });
