@@ -138,6 +138,8 @@ suite(
         const log = `OK\n${line(0, "0 10.0.0.1:1", "SET job s3cret NX")}`;
         writeFileSync(join(cwd, "good"), log);
         writeFileSync(join(cwd, "wide"), `\uFEFF${log}`, "utf16le");
+        writeFileSync(join(cwd, "idle"), "OK\r\n");
+        writeFileSync(join(cwd, "cut"), log + log.slice(3, -6));
         const run = (...args: string[]) => runPaxlock(["assess", ...args], { cwd });
         const fromFile = await run("good");
         expectExit(fromFile, 0, "job: never released");
@@ -150,6 +152,8 @@ suite(
         await piped.waitForExit(30_000);
         assert.is(piped.stdout, fromFile.stdout);
         expectExit(await run("wide"), 1, "UTF-16");
+        expectExit(await run("idle"), 1, "record it again");
+        expectExit(await run("cut"), 0, "1 command in", "The last line was skipped");
         expectExit(await run(":s3cret@host:6379"), 1, "no such file", "redis://host:port");
         expectExit(await run("good", "--duration", "5s"), 2, "does not apply to a log");
       });

@@ -77,6 +77,7 @@ suite("migration/assess", (test) => {
       `\xEF\xBB\xBF${RECORDED}`,
       `\xEF\xBB\xBF${RECORDED.replace("OK\n", "")}`,
       RECORDED.replaceAll(/(.+)\n/g, "+$1\r\n"),
+      RECORDED.replaceAll(/^/gm, "  "),
       `${RECORDED}\n\n${take(0, A, "job").slice(0, -14)}`,
     ])
       assert.equal(assessed(variant), expected);

@@ -79,9 +79,15 @@ async function readLog(path: string, { log }: Assessment, signal: AbortSignal): 
   }
   if (log.commands === 0) {
     throw new CommandFailed(
-      "the log has no command; it must be the output of redis-cli MONITOR, neither compressed nor in UTF-16",
+      log.unreadableLines === 0 && !log.hasUnfinishedLine
+        ? "the log has no command; record it again while your application is running"
+        : "the log has no complete line of redis-cli MONITOR; if the file is compressed or in UTF-16, convert it to plain UTF-8",
     );
   }
-  const caveats = signal.aborted ? ["The log was not read to its end."] : [];
+  const caveats = signal.aborted
+    ? ["The log was not read to its end."]
+    : log.hasUnfinishedLine
+      ? ["The last line was skipped, because it has no line break and may be incomplete."]
+      : [];
   return { watchedMs: null, caveats, failure: null };
 }

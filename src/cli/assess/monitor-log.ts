@@ -24,9 +24,9 @@ const LINE_BYTES_MAX = 256 * 1024;
 /** The limit for the lines of one script's calls. */
 const CALLS_BYTES_MAX = 4 * 1024 * 1024;
 
-/** Allows a byte-order mark, and the `+` of a status reply. */
-const HEAD = /^(?:\xEF\xBB\xBF)?\+?(\d{1,12})\.(\d{3})\d* \[(\d{1,9}) (.{1,200}?)\] $/;
-const NOT_A_COMMAND = /^(?:\xEF\xBB\xBF)?\+?(?:OK)?\s*$/;
+/** Allows a byte-order mark, indentation, and the `+` of a status reply. */
+const HEAD = /^(?:\xEF\xBB\xBF)?[ \t]*\+?(\d{1,12})\.(\d{3})\d* \[(\d{1,9}) (.{1,200}?)\] $/;
+const NOT_A_COMMAND = /^(?:\xEF\xBB\xBF)?\s*(?:\+?OK\s*)?$/;
 const ESCAPE = /\\(?:x([\da-f]{2})|(.))/gi;
 const ESCAPED: Readonly<Record<string, string>> = { n: "\n", r: "\r", t: "\t", a: "\x07", b: "\b" };
 
@@ -66,6 +66,10 @@ export class MonitorLog {
       start = end + 1;
     }
     this.#partial = this.#extended(chunk.subarray(start));
+  }
+
+  get hasUnfinishedLine(): boolean {
+    return !NOT_A_COMMAND.test(this.#partial.toString("latin1"));
   }
 
   /** Drops a last line without a line break, because it may lack arguments, such as the NX of a SET. */
