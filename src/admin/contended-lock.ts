@@ -13,6 +13,8 @@ const HOLDER = record({
   remainingMs: nullable(millis),
   /** Null unless the holder's connection is known to have closed since the last renewal. */
   closedAgoMs: nullable(millis),
+  /** The other holders that a break would also remove. */
+  sharers: integer,
 });
 
 export const CONTENDED_LOCK = record({

@@ -467,6 +467,7 @@ const contendedLock = object("ContendedLock", {
       heldMs: number,
       remainingMs: orNull({ ...number, description: "Null without a lease" }),
       closedAgoMs: orNull({ ...number, description: "Null unless its connection has closed" }),
+      sharers: { ...number, description: "The other holders that a break would also remove" },
     }),
   ),
 });

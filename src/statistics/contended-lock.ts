@@ -46,6 +46,7 @@ export interface LockReport {
     readonly heldMs: Millis;
     readonly remainingMs: Millis | null;
     readonly closedAgoMs: Millis | null;
+    readonly sharers: number;
   } | null;
 }
 
@@ -198,6 +199,7 @@ export class ContendedLock {
         heldMs: holder.heldMs,
         remainingMs: holder.remainingMs,
         closedAgoMs: this.#closedAgoMs,
+        sharers: holder.sharers,
       },
     };
   }

@@ -53,6 +53,14 @@ function labelsOf(metrics: string): string[] {
 const top = (node: Paxlock, ...args: readonly string[]) =>
   runPaxlock(["top", "--address", `127.0.0.1:${node.port}`, ...args]);
 
+/** Returns the output of `paxlock info`. */
+async function untilClosed(node: Paxlock, ...args: readonly string[]): Promise<string> {
+  return until("the node has noticed that the holder's connection has closed", async () => {
+    const { stdout } = await runPaxlock(["info", "--port", String(node.port), ...args]);
+    return stdout.includes("connection closed") ? stdout : null;
+  });
+}
+
 suite("statistics/access", (test) => {
   test("a user sees only its tenant, and only patterns of which it may read every key", async () => {
     await withNode(async (node, admin, get) => {
@@ -118,10 +126,7 @@ suite("statistics/access", (test) => {
       const holder = await node.client();
       await lock(holder, "job:1", "job:1");
       holder.close();
-      const text = await until("the node has noticed the close", async () => {
-        const { stdout } = await run("info", "job:1");
-        return stdout.includes("connection closed") ? stdout : null;
-      });
+      const text = await untilClosed(node, "job:1");
       assert.match(text, "1 refusal during this hold");
       const command = [...(/paxlock (break .*)/.exec(text)?.[1]?.split(" ") ?? []), "--yes"];
 
@@ -130,6 +135,33 @@ suite("statistics/access", (test) => {
       assert.match((await run(...command)).stderr, "its holder has changed");
       assert.is(await admin.call("EXISTS", "job:1"), 1);
       assert.is((await run("break", "--token", "x", "--yes", "job:1")).code, 2);
+    });
+  });
+
+  test("a break with a token spares the other holders of a lock", async () => {
+    await withNode(async (node, admin) => {
+      const run = (...args: string[]) => runPaxlock([...args, "--port", String(node.port)]);
+      const take = (client: RespClient, owner: string) =>
+        client.pipeline([
+          ["LOCK.ACQUIRE", "readers", owner, 600_000, "SHARED"],
+          ["ZADD", "semaphore", 1, owner],
+          ["PEXPIRE", "semaphore", 600_000],
+          ["HSETEX", "fields", "FNX", "PX", 600_000, "FIELDS", 1, owner, 1],
+        ]);
+      const crashed = await node.client();
+      await take(crashed, "crashed");
+      await take(admin, "alive");
+      crashed.close();
+      for (const key of ["readers", "semaphore", "fields"]) {
+        const text = await untilClosed(node, key);
+        const tokenOf = (owner: string) => admin.call("LOCK.TOKEN", key, "OWNER", owner);
+        const token = String(await tokenOf("crashed"));
+        const { code, stderr } = await run("break", "--token", token, "--yes", key);
+
+        assert.ok(await tokenOf("alive"), key);
+        assert.is(code, key === "fields" ? 0 : 1, stderr);
+        assert.match(text, code === 0 ? `--token ${token}` : "also take it from 1 other holder");
+      }
     });
   });
 

@@ -25,6 +25,7 @@ suite("statistics/stuck", (test) => {
       heldMs: MINUTE_MS,
       remainingMs: 119 * MINUTE_MS,
       closedAgoMs: MINUTE_MS,
+      sharers: 0,
     });
     assert.is(lock?.refused, 900);
     assert.not.match(encodeReport(traffic.rig.collector, [0]), /secret|owner-/);

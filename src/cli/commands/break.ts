@@ -10,7 +10,7 @@ export const BREAK_COMMAND = {
   paragraphs: [
     "The lock passes to the next waiter. The former holder may not notice until its next renewal, and can keep working until then. Only a resource that rejects old fencing tokens is protected from such a holder. To ask the holder to release the lock instead, use LOCK.REVOKE.",
     WHERE,
-    "Exit codes: 0 the lock was broken; 1 the lock was free, you declined, or the server returned an error; 2 invalid option, or no terminal for the confirmation; 69 no node replied or had a majority.",
+    "Exit codes: 0 the lock was broken; 1 the lock was free or did not match --token, you declined, or the server returned an error; 2 invalid option, or no terminal for the confirmation; 69 no node replied or had a majority.",
   ],
   operands: ["KEY"],
   options: [
@@ -19,7 +19,7 @@ export const BREAK_COMMAND = {
     {
       name: "token",
       placeholder: "token",
-      meaning: "Breaks only the hold with this fencing token, and never a later one.",
+      meaning: "Breaks only the hold with this fencing token. Does nothing if that hold has ended, or if other holders share the lock.",
       default: "all present holders",
     },
     {

@@ -2,6 +2,7 @@
 import type { ContendedLockStats } from "../../admin/contended-lock.ts";
 import { closedText, contentionText, warningText } from "../../admin/contended-lock.ts";
 import { shellWord } from "../init/directory.ts";
+import { plural } from "./locks-text.ts";
 import type { Namespace } from "./namespaces.ts";
 
 /** Explains the warning of a lock, which the first line calls `name`. */
@@ -35,6 +36,8 @@ export function contentionNotes(lock: ContendedLockStats | null, namespace: Name
 function breakAdvice({ key, holder }: ContendedLockStats, namespace: Namespace): string[] {
   // A backslash may be the notation for a byte that no command line can contain.
   if (holder === null || /[\\\p{C}]/u.test(key)) return [];
+  if (holder.sharers > 0)
+    return [`A break would also take it from ${plural(holder.sharers, "other holder")}.`];
   const option = typeof namespace === "string" ? ["--tenant", namespace] : ["--db", `${namespace}`];
   const words = [
     ...(namespace === 0 ? [] : option),

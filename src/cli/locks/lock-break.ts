@@ -12,7 +12,8 @@ import { withClient } from "../connection/lock-client.ts";
 import { complain, EXIT, UsageError } from "../output/complain.ts";
 import { confirm } from "../output/confirm.ts";
 import { fetchLock } from "./lock-info.ts";
-import { infoText, type ShownLock } from "./locks-text.ts";
+import { infoText, plural, type ShownLock } from "./locks-text.ts";
+import type { Namespaces } from "./namespaces.ts";
 import { notesText, searchKey } from "./other-namespaces.ts";
 import { BREAK_COMMAND } from "../commands/break.ts";
 import { splitOptions } from "../own-options.ts";
@@ -41,6 +42,14 @@ export async function breakLock(argv: readonly string[]): Promise<void> {
       complain("the lock was not broken", EXIT.failed);
       return;
     }
+    const sharers = token === undefined ? 0 : await sharersOf(namespaces, key, token);
+    if (sharers > 0) {
+      complain(
+        `${name} was not broken, because ${plural(sharers, "other holder")} would lose it too; to break every hold, omit --token`,
+        EXIT.failed,
+      );
+      return;
+    }
     const reason = split.own.get("reason") ?? "";
     let count = target === null ? 0 : await client.break(key, { ...target, reason });
     // Hash fields with TTLs are independent locks, so a token breaks only one of them.
@@ -57,6 +66,14 @@ function withHolder(lock: ShownLock | null, token: string | undefined): ShownLoc
   if (lock === null || token === undefined) return lock;
   const found = lock.holders.filter((holder) => String(holder.token) === token);
   return found.length === 0 ? null : { ...lock, holders: found };
+}
+
+/** Counts the other holders that a break with this token would remove. LOCK.BREAK ends all holds of a shared lock. */
+async function sharersOf(namespaces: Namespaces, key: string, token: string): Promise<number> {
+  const { holders: all = [] } = (await namespaces.client(namespaces.selected).info(key)) ?? {};
+  if (all.length < 2 || !all.some((holder) => String(holder.token) === token)) return 0;
+  // Only the statistics tell whether the holders are independent fields of a hash.
+  return (await namespaces.contention(key))?.holder?.sharers ?? all.length - 1;
 }
 
 /** Names the holders, oldest first, so that the break cannot hit a later one. */

@@ -6,6 +6,7 @@ import type { Item } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { formatToken } from "./format-token.ts";
 import { clientOfHold, earlier, isLock, lockOf } from "./lock-facts.ts";
+import { holderCount } from "./lock-holders.ts";
 import { Place } from "./lock-records.ts";
 
 export interface HolderSummary {
@@ -19,6 +20,8 @@ export interface HolderSummary {
   readonly remainingMs: Millis | null;
   /** True if the hold ends with its session, which may have moved to another connection. */
   readonly isBound: boolean;
+  /** The other holders that a break of this hold would also remove. Hash fields with TTLs are independent locks. */
+  readonly sharers: number;
 }
 
 export interface LockSummary {
@@ -63,5 +66,6 @@ function oldestHolder(item: Item, nowMs: Millis): HolderSummary {
     deadlineMs,
     remainingMs: deadlineMs === 0 ? null : Math.max(0, deadlineMs - nowMs),
     isBound: record?.bind === true,
+    sharers: item.content?.leases ? 0 : holderCount(item) - 1,
   };
 }
