@@ -1,9 +1,11 @@
 /** Who sees which patterns, and how their names appear, in the command, `paxlock top`, the HTTP API and the metrics. */
+import { execFileSync } from "node:child_process";
 import * as assert from "uvu/assert";
 import { CONTENDED_LOCK } from "../../src/admin/contended-lock.ts";
 import type { LockStats } from "../../src/admin/lock-stats.ts";
 import { LOCK_STATS } from "../../src/admin/lock-stats.ts";
 import { NAME_PATTERNS_EXPORTED_MAX, TENANTS_MAX } from "../../src/base/limits.ts";
+import { escapedText } from "../../src/history/stored-text.ts";
 import { paxlockCommand, runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
 import type { Paxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
@@ -135,6 +137,48 @@ suite("statistics/access", (test) => {
       assert.match((await run(...command)).stderr, "its holder has changed");
       assert.is(await admin.call("EXISTS", "job:1"), 1);
       assert.is((await run("break", "--token", "x", "--yes", "job:1")).code, 2);
+    });
+  });
+
+  test("paxlock info shows the contention in the selected database", async () => {
+    await withNode(async (node, admin) => {
+      await lock(admin, "job:1", "job:1", "job:1");
+      await admin.call("SELECT", 3);
+      await lock(admin, "job:1", "job:1");
+      const { stdout } = await runPaxlock(["info", "job:1", "--db", "3", "--port", `${node.port}`]);
+
+      assert.match(stdout, "1 refusal during this hold");
+    });
+  });
+
+  test("in a shell, the printed command breaks a key with any characters, and no similar key", async () => {
+    await withNode(async (node, admin) => {
+      await admin.call("TENANT", "SET", "shop");
+      const [crashed, other] = [
+        await logIn(node, "shop", "~* +@all tenant=shop"),
+        await logIn(node, "shop", "~* +@all tenant=shop"),
+      ];
+      const keys = [
+        "",
+        `-a 'b' "$c" !*`,
+        "App\\Jobs\\x41",
+        "\xac\xed\0\x1b[2J\n",
+        "caf\xc3\xa9\xe2\x80\x8b",
+      ];
+      const similar = ["App\\JobsA", ...keys.slice(2, 4).map(escapedText)];
+      await lock(crashed, ...keys);
+      await lock(other, ...similar);
+      crashed.close();
+      for (const key of keys) {
+        const operand = key.includes("\\") ? ["--", key] : ["--escaped", "--", escapedText(key)];
+        const text = await untilClosed(node, "--tenant", "shop", ...operand);
+        const [words = ""] = /(?<=run: paxlock break ).*/.exec(text) ?? [];
+        const { command, args, env } = paxlockCommand(["break", "--yes", "--port", `${node.port}`]);
+        execFileSync("sh", ["-c", `"$@" ${words}`, "sh", command, ...args], { env, stdio: "pipe" });
+      }
+
+      const counts = [keys, similar].map((some) => ["EXISTS", ...some]);
+      assert.equal(await other.pipeline(counts), [0, similar.length]);
     });
   });
 

@@ -1,6 +1,6 @@
 /** Defines `paxlock break`. */
 import type { Command } from "./definition.ts";
-import { ADDRESS_OPTIONS, TENANT_OPTION, WHERE } from "./shared-options.ts";
+import { ADDRESS_OPTIONS, ESCAPED_KEY_OPTION, TENANT_OPTION, WHERE } from "./shared-options.ts";
 
 export const BREAK_COMMAND = {
   name: "break",
@@ -16,10 +16,12 @@ export const BREAK_COMMAND = {
   options: [
     ...ADDRESS_OPTIONS,
     TENANT_OPTION,
+    ESCAPED_KEY_OPTION,
     {
       name: "token",
       placeholder: "token",
-      meaning: "Breaks only the hold with this fencing token. Does nothing if that hold has ended, or if other holders share the lock.",
+      meaning:
+        "Breaks only the hold with this fencing token. Does nothing if that hold has ended, or if other holders share the lock.",
       default: "all present holders",
     },
     {

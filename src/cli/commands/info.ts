@@ -1,6 +1,6 @@
 /** Defines `paxlock info`. */
 import type { Command } from "./definition.ts";
-import { ADDRESS_OPTIONS, TENANT_OPTION, WHERE } from "./shared-options.ts";
+import { ADDRESS_OPTIONS, ESCAPED_KEY_OPTION, TENANT_OPTION, WHERE } from "./shared-options.ts";
 
 export const INFO_COMMAND = {
   name: "info",
@@ -16,6 +16,7 @@ export const INFO_COMMAND = {
   options: [
     ...ADDRESS_OPTIONS,
     TENANT_OPTION,
+    ESCAPED_KEY_OPTION,
     { name: "json", meaning: "Prints one line of JSON." },
   ],
 } as const satisfies Command;

@@ -73,6 +73,11 @@ export const TENANT_OPTION = {
   default: "the user's own tenant, if any",
 } as const satisfies CommandOption;
 
+export const ESCAPED_KEY_OPTION = {
+  name: "escaped",
+  meaning: "Reads KEY as paxlock top prints it, with \\xNN for a byte and \\\\ for a backslash.",
+} as const satisfies CommandOption;
+
 export const GENERATED_DIR_OPTION = {
   name: "dir",
   placeholder: "directory",

@@ -10,6 +10,7 @@ import {
 } from "../../client/errors.ts";
 import { notForTenants } from "../../commands/error-replies.ts";
 import { fromBytes, quote } from "../../config/values.ts";
+import { originalBytes } from "../../history/stored-text.ts";
 import { Namespaces } from "../locks/namespaces.ts";
 import { complain, EXIT, UsageError } from "../output/complain.ts";
 import type { SplitOptions } from "../own-options.ts";
@@ -44,7 +45,7 @@ export async function withClient(
     ...(password === "" ? {} : { password: fromBytes(password) ?? password }),
     ...(tls === undefined ? {} : { tls }),
   };
-  const namespaces = new Namespaces(settings, tenant ?? db);
+  const namespaces = new Namespaces(settings, tenant ?? db, binaryKeyOf(options));
   const first = namespaces.client(namespaces.selected);
   try {
     await use(first, namespaces);
@@ -58,6 +59,14 @@ export async function withClient(
   } finally {
     await namespaces.close();
   }
+}
+
+/** Maps the operand of a command with `--escaped` to the key's bytes. */
+function binaryKeyOf({ own, operands: [key = ""] }: SplitOptions): Map<string, Buffer> {
+  if (!own.has("escaped")) return new Map();
+  const bytes = originalBytes(key);
+  if (bytes === null) throw new UsageError("the history has shortened this key; give all of it");
+  return new Map([[key, Buffer.from(bytes, "latin1")]]);
 }
 
 /** Rewords a client library error for the command line, because the original mentions the library's options. */

@@ -1,4 +1,4 @@
-/** What `paxlock top` and `paxlock info` print about a contended lock. */
+/** What `paxlock top` and `paxlock info` print about a contended lock. Its key must be in the notation of `escapedText`. */
 import type { ContendedLockStats } from "../../admin/contended-lock.ts";
 import { closedText, contentionText, warningText } from "../../admin/contended-lock.ts";
 import { shellWord } from "../init/directory.ts";
@@ -34,15 +34,19 @@ export function contentionNotes(lock: ContendedLockStats | null, namespace: Name
 }
 
 function breakAdvice({ key, holder }: ContendedLockStats, namespace: Namespace): string[] {
-  // A backslash may be the notation for a byte that no command line can contain.
-  if (holder === null || /[\\\p{C}]/u.test(key)) return [];
+  if (holder === null) return [];
   if (holder.sharers > 0)
     return [`A break would also take it from ${plural(holder.sharers, "other holder")}.`];
   const option = typeof namespace === "string" ? ["--tenant", namespace] : ["--db", `${namespace}`];
+  // A terminal may not show or copy the invisible characters that the notation leaves unchanged.
+  const operand = key.replaceAll(/\p{C}/gu, (text) =>
+    Buffer.from(text).toString("hex").replaceAll(/../g, "\\x$&"),
+  );
   const words = [
     ...(namespace === 0 ? [] : option),
     ...["--token", holder.token],
-    ...(key.startsWith("-") ? ["--", key] : [key]),
+    ...(operand.includes("\\") ? ["--escaped"] : []),
+    ...(operand.startsWith("-") ? ["--", operand] : [operand]),
   ];
   return [`Once its work has stopped, run: paxlock break ${words.map(shellWord).join(" ")}`];
 }

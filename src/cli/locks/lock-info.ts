@@ -1,5 +1,7 @@
 /** `paxlock info KEY`: shows the details of one lock. */
 import type { Client } from "../../client/client.ts";
+import { toBytes } from "../../config/values.ts";
+import { escapedText } from "../../history/stored-text.ts";
 import { withClient } from "../connection/lock-client.ts";
 import { contentionNotes } from "./contention-text.ts";
 import { infoText, lockJson, type ShownLock } from "./locks-text.ts";
@@ -18,10 +20,15 @@ export async function info(argv: readonly string[]): Promise<void> {
     const coverage = await searchKey(namespaces, key);
     const isJson = split.own.has("json");
     const contention = await namespaces.contention(key);
+    const escaped = split.own.has("escaped") ? key : escapedText(toBytes(key));
+    const notes = contentionNotes(
+      contention && { ...contention, key: escaped },
+      namespaces.selected,
+    );
     process.stdout.write(
       isJson
-        ? lockJson(lock && { ...lock, ...(contention && { contention }) })
-        : infoText(key, lock, coverage.where) + contentionNotes(contention, namespaces.selected),
+        ? lockJson(lock && { ...lock, ...(contention && { contention: { ...contention, key } }) })
+        : infoText(key, lock, coverage.where) + notes,
     );
     (isJson ? process.stderr : process.stdout).write(notesText(coverage));
   });

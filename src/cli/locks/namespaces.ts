@@ -11,6 +11,8 @@ import { notForTenants } from "../../commands/error-replies.ts";
 /** The number of a database, or the name of a tenant. */
 export type Namespace = number | string;
 
+type Connect = Platform["connect"];
+
 export function namespaceText(namespace: Namespace): string {
   return `${typeof namespace === "number" ? "database" : "tenant"} ${namespace}`;
 }
@@ -19,14 +21,21 @@ export class Namespaces {
   /** The namespace that the command line names. */
   readonly selected: Namespace;
   readonly #options: ClientOptions;
+  readonly #connect: Connect;
   readonly #clients = new Map<Namespace, Client>();
   readonly #dialer: Dialer;
   readonly #requester: Requester;
 
-  constructor(options: ClientOptions, selected: Namespace) {
+  /** The client sends all text as UTF-8. `binary` maps the texts that stand for other bytes to those bytes. */
+  constructor(options: ClientOptions, selected: Namespace, binary: ReadonlyMap<string, Buffer>) {
     this.selected = selected;
     this.#options = options;
-    this.#dialer = new Dialer(clientSettings(options), NODE_PLATFORM);
+    // The link passes its arguments to ioredis, which also accepts buffers.
+    const connect = rewriting(NODE_PLATFORM.connect, (args) =>
+      args.map((arg) => (binary.get(arg) ?? arg) as string),
+    );
+    this.#connect = connect;
+    this.#dialer = new Dialer(clientSettings(options), { ...NODE_PLATFORM, connect });
     this.#requester = new Requester(this.#dialer);
   }
 
@@ -37,8 +46,8 @@ export class Namespaces {
     const client =
       this.#clients.get(namespace) ??
       (typeof namespace === "number"
-        ? new Client({ ...this.#options, db: namespace })
-        : new Client(this.#options, { connect: connectToTenant(namespace) }));
+        ? new Client({ ...this.#options, db: namespace }, { connect: this.#connect })
+        : new Client(this.#options, { connect: inTenant(this.#connect, namespace) }));
     this.#clients.set(namespace, client);
     return client;
   }
@@ -84,15 +93,21 @@ export class Namespaces {
   }
 }
 
-function connectToTenant(tenant: string): Platform["connect"] {
+function inTenant(connect: Connect, tenant: string): Connect {
+  return rewriting(connect, (args) =>
+    args[0]?.startsWith("LOCK.") === true ? ["TENANT", "CALL", tenant, ...args] : args,
+  );
+}
+
+function rewriting(
+  connect: Connect,
+  rewrite: (args: readonly string[]) => readonly string[],
+): Connect {
   return (...connection) => {
-    const link = NODE_PLATFORM.connect(...connection);
+    const link = connect(...connection);
     return {
       ready: link.ready,
-      call: async (args) =>
-        link.call(
-          args[0]?.startsWith("LOCK.") === true ? ["TENANT", "CALL", tenant, ...args] : args,
-        ),
+      call: async (args) => link.call(rewrite(args)),
       close: () => link.close(),
     };
   };
