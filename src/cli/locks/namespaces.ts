@@ -35,7 +35,8 @@ export class Namespaces {
       args.map((arg) => (binary.get(arg) ?? arg) as string),
     );
     this.#connect = connect;
-    this.#dialer = new Dialer(clientSettings(options), { ...NODE_PLATFORM, connect });
+    const db = typeof selected === "number" ? selected : 0;
+    this.#dialer = new Dialer(clientSettings({ ...options, db }), { ...NODE_PLATFORM, connect });
     this.#requester = new Requester(this.#dialer);
   }
 
