@@ -116,7 +116,7 @@ export class LockCollector {
       weigh(row, "stray");
       return;
     }
-    if (kind === "acquired") row.hasGrants = true;
+    if (kind === "acquired" || kind === "waited" || kind === "timed-out") row.hasLocks = true;
     if (row.isData) {
       row.score -= weight;
       return;

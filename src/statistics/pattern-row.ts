@@ -35,7 +35,8 @@ export class PatternRow {
   awaitedLeases = 0;
   /** True if the row is folded or configured, so that it takes names with different patterns of their own. */
   isMerged = false;
-  hasGrants = false;
+  /** True after a grant, or after a wait, which shows that a client takes the key for a lock. */
+  hasLocks = false;
   /** Positive while the keys are deleted as locks are: once, and by their owner. See `late-deletes.ts`. */
   lockEvidence = 0;
   readonly examples: Examples = { late: [], "near-expiry": [], expiring: [] };
@@ -54,7 +55,7 @@ export class PatternRow {
 
   /** True if only SET without a condition has created these keys in the last hour, so that they are no locks. */
   get isData(): boolean {
-    return !this.hasGrants && this.#minute - this.#writtenMinute <= HOUR_PERIODS * PERIOD_MINUTES;
+    return !this.hasLocks && this.#minute - this.#writtenMinute <= HOUR_PERIODS * PERIOD_MINUTES;
   }
 
   written(): void {
@@ -104,7 +105,7 @@ export class PatternRow {
     this.score += other.score;
     this.longestLeaseMs = Math.max(this.longestLeaseMs, other.longestLeaseMs);
     this.awaitedLeases += other.awaitedLeases;
-    this.hasGrants ||= other.hasGrants;
+    this.hasLocks ||= other.hasLocks;
     this.lockEvidence += other.lockEvidence;
     this.#writtenMinute = Math.max(this.#writtenMinute, other.#writtenMinute);
     for (const warning of LEASE_WARNINGS)

@@ -187,6 +187,15 @@ suite("statistics/counts", (test) => {
     assert.equal([rowsOf(rig.collector).length, rig.counts()], [1, { grants: 2 }]);
   });
 
+  test("a wait counts even if a SET without a condition has created the key", () => {
+    const rig = new StatisticsRig(0);
+    rig.run("set job:1 maintenance px 5000");
+    rig.acquire("job:1", "a", { waitMs: 399 });
+    rig.after(400).run("get job:1");
+
+    assert.equal([rig.row().recent.timedOut, rig.collector.waits.count], [1, 1]);
+  });
+
   test("a repeated request continues its wait", () => {
     const rig = new StatisticsRig(0);
     rig.acquire("job:1", "leader", { ttlMs: MINUTE_MS });
