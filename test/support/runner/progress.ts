@@ -2,6 +2,7 @@
  * Prints the progress of a test run, in the same form for terminals and logs: a line per finished step or
  * file, the running parts if none has finished for a while, the cost by directory, and the final test count.
  */
+import { availableParallelism, loadavg } from "node:os";
 import { Tally } from "../results.ts";
 
 interface Part {
@@ -11,6 +12,15 @@ interface Part {
 
 /** After this long without output, the running parts are listed. */
 const SILENCE_MS = 30_000;
+
+/** The runner's own lanes keep the load average below this many processes per core. */
+const STARVED_LOAD = 4;
+
+/** Returns the text that follows a failure's cause on a starved machine, and otherwise an empty string. */
+export function starvationNote(load: number, cores: number): string {
+  if (load <= STARVED_LOAD * cores) return "";
+  return ` [the machine was starved, with a load of ${Math.round(load)} on ${cores} cores, which can exceed a time limit]`;
+}
 
 class Progress {
   readonly total = new Tally();
@@ -59,6 +69,8 @@ class Progress {
     const count = tally.count.replace(", 0 failed", "");
     const computed = computedMs === 0 ? "" : `, computed ${(computedMs / 1000).toFixed(1)}`;
     console.log(`${result}  ${place}  ${title}  ${count}  ${secondsSince(startedMs)} s${computed}`);
+    const note = starvationNote(loadavg()[0] ?? 0, availableParallelism());
+    const failures = tally.failures.map((failure) => failure + note);
     if (tally.failed === 0) {
       for (const line of output().split("\n")) {
         // uvu's progress marks may precede a test's output on the same line.
@@ -67,12 +79,12 @@ class Progress {
       }
     } else {
       console.log(output().trimEnd());
-      for (const failure of tally.failures) console.log(`      ${failure}`);
+      for (const failure of failures) console.log(`      ${failure}`);
     }
     this.total.passed += tally.passed;
     this.total.failed += tally.failed;
     this.total.skipped += tally.skipped;
-    this.total.failures.push(...tally.failures.map((failure) => `${title}  ${failure}`));
+    this.total.failures.push(...failures.map((failure) => `${title}  ${failure}`));
   }
 
   /** Prints what failed and the last line; the exit code is 0 only if something passed, and nothing failed. */

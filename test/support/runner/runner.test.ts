@@ -5,6 +5,7 @@ import * as assert from "uvu/assert";
 import { suite } from "../suite.ts";
 import { planOf, type Mode } from "./plan.ts";
 import { missingPrerequisite } from "./prerequisites.ts";
+import { starvationNote } from "./progress.ts";
 import { schedule } from "./schedule.ts";
 import { shardOf } from "./shard.ts";
 import { findTests, parseTestFile, type Tag, type TestFile } from "./test-files.ts";
@@ -33,6 +34,11 @@ suite("support/runner", (test) => {
       [...namesIn("quick"), ...namesIn("long"), ...namesIn("release")].sort(),
       findTests([], ["test", "long", "e2e"]).map(({ name }) => name),
     );
+  });
+
+  test("a failure mentions the machine's load only if the runner alone cannot cause it", () => {
+    assert.is(starvationNote(6, 2), "");
+    assert.match(starvationNote(49.7, 2), "starved, with a load of 50 on 2 cores");
   });
 
   test("a Node.js that is too old for the linter stops only the modes that lint", () => {
