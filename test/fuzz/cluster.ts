@@ -1,8 +1,8 @@
 /** A simulated cluster with the real Lua engine, which serves several inputs in turn. */
 import { assert, present } from "../../src/base/assert.ts";
 import { REDIS_VERSION } from "../../src/commands/redis/redis-version.ts";
-import { TestClient } from "../agent/test-client.ts";
-import { TestNode } from "../agent/test-node.ts";
+import { TestClient } from "../server/streams/test-client.ts";
+import { TestNode } from "../server/streams/test-node.ts";
 import { newEngine } from "../script/script-fixture.ts";
 import type { FrontEnd } from "../sim/real-clients/front-end.ts";
 

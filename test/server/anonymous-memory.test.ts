@@ -4,8 +4,8 @@ import * as assert from "uvu/assert";
 import type { AgentFrame, ReportFrame } from "../../src/agent/frames.ts";
 import { ByteWriter } from "../../src/base/encoding/bytes.ts";
 import { ANONYMOUS_CLIENT_HEAP_BYTES, ANONYMOUS_HEAP_PARTS } from "../../src/base/limits.ts";
-import { TestClient } from "../agent/test-client.ts";
-import { OPEN, TestLink, TestNode } from "../agent/test-node.ts";
+import { TestClient } from "./streams/test-client.ts";
+import { OPEN, TestLink, TestNode } from "./streams/test-node.ts";
 import { encodeCommand } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
 

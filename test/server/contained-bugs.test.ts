@@ -12,9 +12,9 @@ import { RequestDecoder } from "../../src/resp/decoder.ts";
 import { ReplyWriter } from "../../src/resp/encoder.ts";
 import { INTERNAL_ERROR } from "../../src/server/error-replies.ts";
 import { LocalClient } from "../../src/server/connections/local-client.ts";
-import { TestClient } from "../agent/test-client.ts";
-import type { TestLink } from "../agent/test-node.ts";
-import { TestNode } from "../agent/test-node.ts";
+import { TestClient } from "./streams/test-client.ts";
+import type { TestLink } from "./streams/test-node.ts";
+import { TestNode } from "./streams/test-node.ts";
 import { suite } from "../support/suite.ts";
 
 const POISON = "poison";

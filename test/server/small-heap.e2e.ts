@@ -6,7 +6,7 @@ import * as assert from "uvu/assert";
 import { LATEST_REVISION, LINK_REQUEST, writeFrame } from "../../src/agent/frames.ts";
 import { ByteWriter } from "../../src/base/encoding/bytes.ts";
 import { memoryLimits } from "../../src/node/memory.ts";
-import { OPEN } from "../agent/test-node.ts";
+import { OPEN } from "./streams/test-node.ts";
 import { withPaxlock } from "../support/paxlock-process.ts";
 import type { RespClient } from "../support/resp-client.ts";
 import { encodeCommand } from "../support/resp-client.ts";

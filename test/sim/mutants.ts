@@ -2016,7 +2016,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "server/streams/stream-messages.ts",
     find: "if (!this.#cursor.advance(origin)) return false;",
     replace: "this.#cursor.advance(origin);",
-    scenario: { file: "agent/node-streams.long.ts", title: "from a node that was ahead" },
+    scenario: { file: "server/streams/node-streams.long.ts", title: "from a node that was ahead" },
   },
   {
     title: "a node replays messages although it has missed some [S5]",
@@ -2053,7 +2053,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "if (offset <= this.#startedThrough)",
     replace: "if (false)",
     scenario: {
-      file: "agent/switched-commands.long.ts",
+      file: "server/streams/switched-commands.long.ts",
       title: "may have started never runs again",
     },
   },

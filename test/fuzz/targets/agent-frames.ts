@@ -1,6 +1,6 @@
 /** The frames that a node receives on a link, including the states and commands of its streams. */
 import type { AgentFrame } from "../../../src/agent/frames.ts";
-import { OPEN, TestLink } from "../../agent/test-node.ts";
+import { OPEN, TestLink } from "../../server/streams/test-node.ts";
 import { FuzzedCluster, TENANT_LOGIN } from "../cluster.ts";
 import { chunksOf, sampleOf } from "../frames.ts";
 import type { FuzzTarget } from "../target.ts";

@@ -6,7 +6,7 @@ import fc from "fast-check";
 import { Prng } from "../../../src/base/prng.ts";
 import type { ArgumentSpec } from "../../../src/commands/metadata.ts";
 import { ALL } from "../../../src/commands/table.ts";
-import { TestClient } from "../../agent/test-client.ts";
+import { TestClient } from "../../server/streams/test-client.ts";
 import { ANY_KEYS, dataCommand } from "../../differential/commands.ts";
 import { REGRESSIONS } from "../../differential/regressions.ts";
 import { requestVectors } from "../../resp/request-vectors.ts";

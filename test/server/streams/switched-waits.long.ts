@@ -1,8 +1,8 @@
 /** Waits on a stream that changes its link, in virtual time. */
 import * as assert from "uvu/assert";
-import type { AgentFrame } from "../../src/agent/frames.ts";
-import { RECEIPT_KEPT_MS, WAIT_SWITCH_GRACE_MS } from "../../src/base/limits.ts";
-import { suite } from "../support/suite.ts";
+import type { AgentFrame } from "../../../src/agent/frames.ts";
+import { RECEIPT_KEPT_MS, WAIT_SWITCH_GRACE_MS } from "../../../src/base/limits.ts";
+import { suite } from "../../support/suite.ts";
 import { OPEN, TestLink, TestNode } from "./test-node.ts";
 
 const ACQUIRE = "LOCK.ACQUIRE k me 100000 WAIT 100000";

@@ -1,13 +1,13 @@
 /** The node's side of streams in virtual time, driven by frames that a working agent sends rarely or never. */
 import * as assert from "uvu/assert";
-import type { AgentFrame } from "../../src/agent/frames.ts";
-import { present } from "../../src/base/assert.ts";
-import { GROUPS_MAX, HEAVY_WINDOW_START } from "../../src/base/limits.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { MessageCursor } from "../../src/server/streams/message-cursor.ts";
-import { CALL } from "../sim/script-engine.ts";
-import { encodeCommand } from "../support/resp-client.ts";
-import { suite } from "../support/suite.ts";
+import type { AgentFrame } from "../../../src/agent/frames.ts";
+import { present } from "../../../src/base/assert.ts";
+import { GROUPS_MAX, HEAVY_WINDOW_START } from "../../../src/base/limits.ts";
+import { Prng } from "../../../src/base/prng.ts";
+import { MessageCursor } from "../../../src/server/streams/message-cursor.ts";
+import { CALL } from "../../sim/script-engine.ts";
+import { encodeCommand } from "../../support/resp-client.ts";
+import { suite } from "../../support/suite.ts";
 import { OPEN, TestLink, TestNode } from "./test-node.ts";
 
 const ADD_ANN = "ACL SETUSER ann on >secret ~* &* +@all";

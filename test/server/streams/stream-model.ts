@@ -3,17 +3,17 @@
  * is one letter and one byte, so its offset is its position. A node that the stream has left has run all the input that
  * it could, which is the worst that a frozen node can do later.
  */
-import type { AgentFrame, OpenFrame, OutFrame, TieFrame } from "../../src/agent/frames.ts";
-import type { NodeLink } from "../../src/agent/link.ts";
-import type { Pipe } from "../../src/agent/ports.ts";
-import type { StreamOwner } from "../../src/agent/stream.ts";
-import { Stream } from "../../src/agent/stream.ts";
-import type { SwitchKind } from "../../src/commands/traits.ts";
+import type { AgentFrame, OpenFrame, OutFrame, TieFrame } from "../../../src/agent/frames.ts";
+import type { NodeLink } from "../../../src/agent/link.ts";
+import type { Pipe } from "../../../src/agent/ports.ts";
+import type { StreamOwner } from "../../../src/agent/stream.ts";
+import { Stream } from "../../../src/agent/stream.ts";
+import type { SwitchKind } from "../../../src/commands/traits.ts";
 import type {
   CommandFacts,
   Run,
   StreamProgress,
-} from "../../src/server/streams/stream-progress.ts";
+} from "../../../src/server/streams/stream-progress.ts";
 
 /**
  * A write, AUTH, SELECT, MULTI, EXEC, a blocking pop, a write without a receipt such as FLUSHDB, a lock request that does

@@ -1,8 +1,8 @@
 /** An agent whose only connection is a subscriber has nothing but heartbeats to judge its node by. */
 import * as assert from "uvu/assert";
-import { CALL } from "../sim/script-engine.ts";
-import { suite } from "../support/suite.ts";
-import { SimFleet, type SimAgent } from "./sim-fleet.ts";
+import { CALL } from "../../sim/script-engine.ts";
+import { suite } from "../../support/suite.ts";
+import { SimFleet, type SimAgent } from "../../agent/sim-fleet.ts";
 
 /** The timers of the agents have different phases. Leadership has settled on return. */
 function subscribers(fleet: SimFleet): SimAgent[] {

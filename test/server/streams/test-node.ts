@@ -1,5 +1,5 @@
 /** A simulated node, and links on which a test sends the frames of an agent. */
-import type { AgentFrame, NodeFrame, OpenFrame, OutFrame } from "../../src/agent/frames.ts";
+import type { AgentFrame, NodeFrame, OpenFrame, OutFrame } from "../../../src/agent/frames.ts";
 import {
   decodeNodeFrame,
   FrameSplitter,
@@ -8,20 +8,20 @@ import {
   LINK_REQUEST,
   NODE_FRAME_BYTES_MAX,
   writeFrame,
-} from "../../src/agent/frames.ts";
-import { present } from "../../src/base/assert.ts";
-import { ByteWriter } from "../../src/base/encoding/bytes.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { DEFAULT_TIMINGS } from "../../src/group/timings.ts";
-import type { ScriptEngine } from "../../src/machine/script/port.ts";
-import { drawShape } from "../sim/agents/scenario.ts";
-import { SimCluster } from "../sim/disaster/sim-cluster.ts";
-import { EventQueue } from "../sim/event-queue.ts";
-import { FrontEnd } from "../sim/real-clients/front-end.ts";
-import { SimSocket } from "../sim/real-clients/sim-link.ts";
-import { drawSwarm } from "../sim/swarm.ts";
-import { Tally } from "../sim/tally.ts";
-import { Trace } from "../sim/trace.ts";
+} from "../../../src/agent/frames.ts";
+import { present } from "../../../src/base/assert.ts";
+import { ByteWriter } from "../../../src/base/encoding/bytes.ts";
+import { Prng } from "../../../src/base/prng.ts";
+import { DEFAULT_TIMINGS } from "../../../src/group/timings.ts";
+import type { ScriptEngine } from "../../../src/machine/script/port.ts";
+import { drawShape } from "../../sim/agents/scenario.ts";
+import { SimCluster } from "../../sim/disaster/sim-cluster.ts";
+import { EventQueue } from "../../sim/event-queue.ts";
+import { FrontEnd } from "../../sim/real-clients/front-end.ts";
+import { SimSocket } from "../../sim/real-clients/sim-link.ts";
+import { drawSwarm } from "../../sim/swarm.ts";
+import { Tally } from "../../sim/tally.ts";
+import { Trace } from "../../sim/trace.ts";
 
 const NOTHING = new Uint8Array();
 

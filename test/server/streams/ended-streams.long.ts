@@ -1,8 +1,8 @@
 /** Connections that end while they wait, with real agents and nodes in virtual time. */
 import * as assert from "uvu/assert";
-import type { AppConnection, Result } from "../sim/agents/connection.ts";
-import { suite } from "../support/suite.ts";
-import { NODES, SimFleet } from "./sim-fleet.ts";
+import type { AppConnection, Result } from "../../sim/agents/connection.ts";
+import { suite } from "../../support/suite.ts";
+import { NODES, SimFleet } from "../../agent/sim-fleet.ts";
 
 /** Each wait, the command that ends it, and a command whose reply shows that nothing is left behind. */
 const WAITS = [

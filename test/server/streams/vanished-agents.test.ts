@@ -1,8 +1,8 @@
 /** A node's list of the agents that have ended without a goodbye. */
 import * as assert from "uvu/assert";
-import type { ListedAgent } from "../../src/admin/agents.ts";
-import { VanishedAgents } from "../../src/server/streams/vanished-agents.ts";
-import { suite } from "../support/suite.ts";
+import type { ListedAgent } from "../../../src/admin/agents.ts";
+import { VanishedAgents } from "../../../src/server/streams/vanished-agents.ts";
+import { suite } from "../../support/suite.ts";
 
 suite("agent: vanished agents", (test) => {
   test("only traffic after the end of the reporting link shows that an agent is alive", () => {

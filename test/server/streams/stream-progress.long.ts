@@ -5,13 +5,13 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import * as assert from "uvu/assert";
-import { StreamProgress } from "../../src/server/streams/stream-progress.ts";
-import { suite } from "../support/suite.ts";
-import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { StreamProgress } from "../../../src/server/streams/stream-progress.ts";
+import { suite } from "../../support/suite.ts";
+import { withTemporaryDirectory } from "../../support/temporary-directory.ts";
 import type { Scene } from "./stream-model.ts";
 import { explore, KINDS } from "./stream-model.ts";
 
-const SOURCE = new URL("../../src/server/streams/stream-progress.ts", import.meta.url);
+const SOURCE = new URL("../../../src/server/streams/stream-progress.ts", import.meta.url);
 
 /** With `ALL_SCHEDULES=1`, every pipeline gets two switches, which takes a few minutes. */
 const IS_COMPLETE = process.env["ALL_SCHEDULES"] === "1";

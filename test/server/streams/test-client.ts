@@ -1,6 +1,6 @@
 /** A direct connection to a simulated node, on which a test sends raw bytes. */
-import type { FrontEnd } from "../sim/real-clients/front-end.ts";
-import { SimSocket } from "../sim/real-clients/sim-link.ts";
+import type { FrontEnd } from "../../sim/real-clients/front-end.ts";
+import { SimSocket } from "../../sim/real-clients/sim-link.ts";
 import type { TestNode } from "./test-node.ts";
 
 export class TestClient {

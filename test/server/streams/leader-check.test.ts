@@ -1,10 +1,10 @@
 /** The check with which a node tells its agents whether it reaches its leaders. */
 import * as assert from "uvu/assert";
-import { KeySlots } from "../../src/base/slots/key-slots.ts";
-import type { NodeCore } from "../../src/core/node-core.ts";
-import type { ReplySink } from "../../src/group/request.ts";
-import { LeaderCheck } from "../../src/server/streams/leader-check.ts";
-import { suite } from "../support/suite.ts";
+import { KeySlots } from "../../../src/base/slots/key-slots.ts";
+import type { NodeCore } from "../../../src/core/node-core.ts";
+import type { ReplySink } from "../../../src/group/request.ts";
+import { LeaderCheck } from "../../../src/server/streams/leader-check.ts";
+import { suite } from "../../support/suite.ts";
 
 /** Returns the wait after 300 ms, on a node whose second group has no leader. */
 function stalledMs(slots: KeySlots): number {

@@ -1,9 +1,9 @@
 /** Tests how a switch affects commands without receipts, client-side caching and timeouts, in virtual time. */
 import * as assert from "uvu/assert";
-import type { StreamHistory } from "../../src/agent/frames.ts";
-import { AGENT_PATIENCE_MS } from "../../src/base/limits.ts";
-import { CALL } from "../sim/script-engine.ts";
-import { suite } from "../support/suite.ts";
+import type { StreamHistory } from "../../../src/agent/frames.ts";
+import { AGENT_PATIENCE_MS } from "../../../src/base/limits.ts";
+import { CALL } from "../../sim/script-engine.ts";
+import { suite } from "../../support/suite.ts";
 import { OPEN, TestLink, TestNode } from "./test-node.ts";
 
 const INVALIDATE_ALL = ">2\r\n$10\r\ninvalidate\r\n_\r\n";

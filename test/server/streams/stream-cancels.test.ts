@@ -1,21 +1,21 @@
 /** How a node cancels the waits of an agent's ended streams while a group has failed or a slot is in transit. */
 // runner: slow
 import * as assert from "uvu/assert";
-import { present } from "../../src/base/assert.ts";
-import { keySlot, KeySlots } from "../../src/base/slots/key-slots.ts";
-import { streamSessionId } from "../../src/machine/locks/stream-session.ts";
-import { moveOperation } from "../../src/machine/moves/move-steps.ts";
-import { LockSession } from "../../src/router/lock-session.ts";
-import { HASHES } from "../../src/server/hashes.ts";
-import { cancelWaits } from "../../src/server/streams/stream-cancels.ts";
-import { placedWorld } from "../cluster/placement/placed-world.ts";
-import { get } from "../machine/machine-fixture.ts";
-import { nameOf, streamId } from "../machine/named.ts";
-import type { TestNode } from "../replica/cluster-world.ts";
-import { ClusterWorld } from "../replica/cluster-world.ts";
-import { acquire } from "../replica/lock-world.ts";
-import { Answer } from "../replica/world.ts";
-import { suite } from "../support/suite.ts";
+import { present } from "../../../src/base/assert.ts";
+import { keySlot, KeySlots } from "../../../src/base/slots/key-slots.ts";
+import { streamSessionId } from "../../../src/machine/locks/stream-session.ts";
+import { moveOperation } from "../../../src/machine/moves/move-steps.ts";
+import { LockSession } from "../../../src/router/lock-session.ts";
+import { HASHES } from "../../../src/server/hashes.ts";
+import { cancelWaits } from "../../../src/server/streams/stream-cancels.ts";
+import { placedWorld } from "../../cluster/placement/placed-world.ts";
+import { get } from "../../machine/machine-fixture.ts";
+import { nameOf, streamId } from "../../machine/named.ts";
+import type { TestNode } from "../../replica/cluster-world.ts";
+import { ClusterWorld } from "../../replica/cluster-world.ts";
+import { acquire } from "../../replica/lock-world.ts";
+import { Answer } from "../../replica/world.ts";
+import { suite } from "../../support/suite.ts";
 
 const STREAM = streamId("ended");
 
