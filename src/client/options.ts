@@ -43,8 +43,9 @@ export interface ClientOptions {
   readonly connectTimeoutMs?: number;
   /**
    * The maximum number of dedicated connections. Each waiting request, watch and bound lock needs one. Further requests
-   * queue in the client and poll their lock. An owner that already holds a lock may exceed this limit, because the
-   * other requests may be waiting for that lock. @default 64
+   * queue in the client and poll their lock. This many different locks always get one connection, which can double the
+   * total. An owner that already holds a lock may also exceed the limit, because the other requests may be waiting for
+   * that lock. @default 64
    */
   readonly maxWaitConnections?: number;
   /** The maximum number of requests that queue for a dedicated connection. @default 100000 */

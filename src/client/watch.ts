@@ -32,7 +32,7 @@ export async function* watch(
   key: string,
   { signal, after = "0" }: WatchOptions,
 ): AsyncGenerator<LockState, never> {
-  const line = await tools.lines.take(key, signal);
+  const line = await tools.lines.take(key, `watch ${key}`, signal);
   const stop = new LinkedAbort(signal, tools.closing);
   const roundMs = Math.min(ROUND_MS_MAX, ROUND_TIMEOUTS * tools.settings.attemptTimeoutMs);
   try {

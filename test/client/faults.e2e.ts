@@ -958,6 +958,27 @@ suite("client/lock: giving up", (test) => {
     });
   });
 
+  test("the waiters of a busy key do not keep those of other keys out of their queues", async () => {
+    await withClient({ maxWaitConnections: 2 }, async ({ cluster, client }) => {
+      const wait = async (key: string) => client.acquire(key, { waitMs: Infinity });
+      for (const key of ["busy", "b", "c"]) cluster.occupy(key);
+      const busy = Array.from({ length: 5 }, async () => rejection(wait("busy")));
+      await until("two requests wait", () => cluster.waiters("busy") === 2);
+      const [second, third] = [wait("b"), wait("c")];
+      await until("the second key waits", () => cluster.waiters("b") === 1);
+      assert.is(cluster.waiters("c"), 0);
+      cluster.free("b");
+      await second;
+      await until("the third key gets the connection", () => cluster.waiters("c") === 1);
+      cluster.free("c");
+      await third;
+
+      assert.is(cluster.waiters("busy"), 2);
+      await client.close();
+      await Promise.all(busy);
+    });
+  });
+
   test("a connection that is still opening for a cancelled wait is not reused", async () => {
     await withClient({ maxWaitConnections: 1 }, async ({ cluster, client }) => {
       cluster.occupy("a");
@@ -1006,7 +1027,7 @@ suite("client/lock: giving up", (test) => {
   });
 
   test("a holder can wait for a second lock while all wait connections wait for its first", async () => {
-    await withClient({ maxWaitConnections: 2 }, async ({ cluster, client }) => {
+    await withClient({ maxWaitConnections: 1 }, async ({ cluster, client }) => {
       const waitMs = Infinity;
       cluster.occupy("inner");
       let done = 0;
@@ -1019,7 +1040,7 @@ suite("client/lock: giving up", (test) => {
       const tasks = Array.from({ length: 5 }, async () =>
         client.withLock("outer", { waitMs }, work),
       );
-      await until("two requests wait", () => cluster.waiters("outer") === 2);
+      await until("a request waits", () => cluster.waiters("outer") === 1);
       tasks.push(work(holder).finally(async () => holder.release()));
       await until("the holder waits", () => cluster.waiters("inner") === 1);
       cluster.free("inner");

@@ -82,13 +82,15 @@ export class LockRequest {
   /** Returns the grant. If it throws, the caller must withdraw the {@link openAttempts}. */
   async run(): Promise<Granted> {
     const { ledger, lines, settings, withdrawals } = this.#tools;
-    const { waitMs, bind } = this.#settings;
+    const { waitMs, bind, priority } = this.#settings;
+    const { keys } = this.#acquisition;
     try {
       if (withdrawals.pending >= WITHDRAWALS_MAX) await this.#untilWritable();
       await ledger.enter(this.#acquisition, this.#stop.signal);
       if (waitMs === 0 && !bind)
         return (await this.#ask(settings.requestTimeoutMs)) ?? this.#deny();
-      const found = lines.free(this.#acquisition.keys[0] ?? "") ?? (await this.#pollUntilLine());
+      const target = `${bind ? "bind" : "wait"} ${priority} ${keys.join(" ")}`;
+      const found = lines.free(keys[0] ?? "", target) ?? (await this.#pollUntilLine(target));
       return "tokens" in found ? found : await this.#wait(found);
     } finally {
       this.#stop.unlink();
@@ -127,7 +129,7 @@ export class LockRequest {
   }
 
   /** Waits for a free dedicated connection, and meanwhile polls the lock. A poll never overtakes a queued request. */
-  async #pollUntilLine(): Promise<WaitLine | Granted> {
+  async #pollUntilLine(target: string): Promise<WaitLine | Granted> {
     const { clock, lines, holdings, settings } = this.#tools;
     const { keys, owner } = this.#acquisition;
     const { bind } = this.#settings;
@@ -142,12 +144,14 @@ export class LockRequest {
           : await this.#ask(Math.min(timeoutMs, settings.requestTimeoutMs));
         if (granted !== null) return granted;
         // The requests that occupy the dedicated connections may be waiting for a lock of this owner.
-        if ([...holdings].some((holding) => holding.owner === owner)) return lines.extra(key);
+        if ([...holdings].some((holding) => holding.owner === owner))
+          return lines.extra(key, target);
         const leftMs = this.#endMs - clock.nowMs();
         if (leftMs <= 0 && bind) throw new TooManyWaitsError(lines.used);
         if (leftMs <= 0) this.#deny();
-        next ??= lines.take(key, stop.signal);
-        const pauseMs = Math.min(leftMs, Math.max(POLL_MS.each, POLL_MS.together * lines.waiting));
+        next ??= lines.take(key, target, stop.signal);
+        const intervalMs = Math.max(POLL_MS.each, POLL_MS.together * lines.pollDivisor(target));
+        const pauseMs = Math.min(leftMs, intervalMs);
         const line = await Promise.race([next, pause(clock, pauseMs, stop.signal)]);
         if (line === undefined) continue;
         next = null;

@@ -154,12 +154,22 @@ interface Waiting {
   readonly reject: (reason: Error) => void;
 }
 
-/** The pool of dedicated connections for waiting requests. Requests queue when all connections are in use. */
+/**
+ * The pool of dedicated connections for waiting requests. Requests queue when all connections are in use.
+ *
+ * Requests that wait for the same thing have the same `target`. A busy target must not starve the others, so up to
+ * `maxWaitConnections` targets always get one connection, and a free connection goes to the target that has the fewest.
+ */
 export class WaitLines {
   readonly #dialer: Dialer;
   readonly #idle: WaitLine[] = [];
-  readonly #used = new Set<WaitLine>();
-  readonly #waiting = new Set<Waiting>();
+  /** The target of each connection in use. */
+  readonly #used = new Map<WaitLine, string>();
+  /** The number of connections of each target that has any. */
+  readonly #counts = new Map<string, number>();
+  /** By target. The one served last is at the end. */
+  readonly #queues = new Map<string, Set<Waiting>>();
+  #queued = 0;
   #isClosed = false;
   #cancelTrim: (() => void) | null = null;
 
@@ -167,35 +177,37 @@ export class WaitLines {
     this.#dialer = dialer;
   }
 
-  /** Returns a dedicated connection, or null if `maxWaitConnections` are in use. */
-  free(key: string): WaitLine | null {
-    return this.#used.size < this.#dialer.settings.maxWaitConnections ? this.extra(key) : null;
+  /** Returns a dedicated connection, or null if the request must queue. */
+  free(key: string, target: string): WaitLine | null {
+    return this.#hasRoom(target) ? this.extra(key, target) : null;
   }
 
   /** Returns a dedicated connection even if `maxWaitConnections` are in use. */
-  extra(key: string): WaitLine {
+  extra(key: string, target: string): WaitLine {
     if (this.#isClosed) throw new ClientClosedError();
     const idle = this.#takeIdle(key);
     // Do not reuse a connection that has closed, because it would needlessly resume its old session.
     const line = idle?.endpoint ? idle : new WaitLine(this.#dialer);
     line.key = key;
-    this.#used.add(line);
+    this.#used.set(line, target);
+    this.#count(target, 1);
     return line;
   }
 
   /** Waits for a dedicated connection. Rejects with `TooManyWaitsError`, `ClientClosedError` or the signal's reason. */
-  async take(key: string, signal: AbortSignal | undefined): Promise<WaitLine> {
+  async take(key: string, target: string, signal: AbortSignal | undefined): Promise<WaitLine> {
     signal?.throwIfAborted();
-    const line = this.free(key);
+    const line = this.free(key, target);
     if (line !== null) return line;
-    if (this.waiting >= this.#dialer.settings.maxQueuedWaits)
-      throw new TooManyWaitsError(this.waiting);
+    if (this.#queued >= this.#dialer.settings.maxQueuedWaits)
+      throw new TooManyWaitsError(this.#queued);
     let unlisten: (() => void) | undefined;
     return new Promise<WaitLine>((resolve, reject) => {
       const waiting: Waiting = { key, resolve, reject };
-      this.#waiting.add(waiting);
+      this.#queues.set(target, (this.#queues.get(target) ?? new Set()).add(waiting));
+      this.#queued += 1;
       unlisten = whenAborted(signal, () => {
-        this.#waiting.delete(waiting);
+        this.#dequeue(target, waiting);
         reject(signal?.reason);
       });
     }).finally(unlisten);
@@ -205,14 +217,17 @@ export class WaitLines {
     return this.#used.size;
   }
 
-  get waiting(): number {
-    return this.#waiting.size;
+  /** A queued request gets one in this many of all polls, so that each target has an equal share. */
+  pollDivisor(target: string): number {
+    return this.#queues.size * (this.#queues.get(target)?.size ?? 0);
   }
 
   /** Returns a connection to the pool, or closes it if it cannot be reused. */
   give(line: WaitLine): void {
-    if (!this.#used.delete(line)) return;
-    const [next] = this.#used.size < this.#dialer.settings.maxWaitConnections ? this.#waiting : [];
+    const target = this.#used.get(line);
+    if (target === undefined) return;
+    this.#used.delete(line);
+    this.#count(target, -1);
     const isKept = !this.#isClosed && line.isReusable;
     line.resetTimeout();
     line.idleSinceMs = Math.min(line.idleSinceMs, this.#dialer.clock.nowMs());
@@ -220,17 +235,48 @@ export class WaitLines {
     else line.close();
     if (this.#idle.length > IDLE_MAX)
       this.#cancelTrim ??= this.#dialer.clock.after(TRIM_MS, () => this.#trim());
-    if (next === undefined || this.#isClosed) return;
-    this.#waiting.delete(next);
-    next.resolve(this.extra(next.key));
+    this.#serveNext();
   }
 
   close(): void {
     this.#isClosed = true;
     this.#cancelTrim?.();
-    for (const line of [...this.#idle.splice(0), ...this.#used]) line.close();
-    for (const { reject } of this.#waiting) reject(new ClientClosedError());
-    this.#waiting.clear();
+    for (const line of [...this.#idle.splice(0), ...this.#used.keys()]) line.close();
+    for (const queue of this.#queues.values())
+      for (const { reject } of queue) reject(new ClientClosedError());
+    this.#queues.clear();
+  }
+
+  #hasRoom(target: string): boolean {
+    const taken = this.#counts.has(target) ? this.#used : this.#counts;
+    return taken.size < this.#dialer.settings.maxWaitConnections;
+  }
+
+  #serveNext(): void {
+    let [target, fewest] = ["", Infinity];
+    for (const candidate of this.#queues.keys()) {
+      const count = this.#counts.get(candidate) ?? 0;
+      if (count < fewest) [target, fewest] = [candidate, count];
+      if (count === 0) break;
+    }
+    const queue = this.#queues.get(target);
+    const [next] = queue ?? [];
+    if (queue === undefined || next === undefined || !this.#hasRoom(target)) return;
+    this.#dequeue(target, next);
+    if (this.#queues.delete(target)) this.#queues.set(target, queue);
+    next.resolve(this.extra(next.key, target));
+  }
+
+  #dequeue(target: string, waiting: Waiting): void {
+    const queue = this.#queues.get(target);
+    if (queue?.delete(waiting) === true) this.#queued -= 1;
+    if (queue?.size === 0) this.#queues.delete(target);
+  }
+
+  #count(target: string, change: number): void {
+    const count = (this.#counts.get(target) ?? 0) + change;
+    if (count > 0) this.#counts.set(target, count);
+    else this.#counts.delete(target);
   }
 
   #trim(): void {
