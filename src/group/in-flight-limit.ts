@@ -20,7 +20,13 @@ export class InFlightLimit {
   }
 
   get full(): boolean {
-    return this.#operations >= this.#max.operations || this.#bytes >= this.#max.bytes;
+    return this.reaches(1);
+  }
+
+  /** True if the work in flight has reached this multiple of the limit. */
+  reaches(factor: number): boolean {
+    const { operations, bytes } = this.#max;
+    return this.#operations >= factor * operations || this.#bytes >= factor * bytes;
   }
 
   add(operations: number, bytes: number): void {

@@ -9,7 +9,11 @@ import { present } from "../base/assert.ts";
 import type { ClientIdentity } from "../base/identity/client-identity.ts";
 import type { CommandName } from "../base/identity/command-name.ts";
 import type { GroupId, NodeId } from "../base/ids.ts";
-import { PEER_REPLY_BYTES_MAX } from "../base/limits.ts";
+import {
+  BYTES_IN_FLIGHT_MAX,
+  FORWARDED_OPERATIONS_MAX,
+  PEER_REPLY_BYTES_MAX,
+} from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import { SequenceMap } from "../base/collections/sequence-map.ts";
 import type { PeerContext } from "../group/context.ts";
@@ -18,6 +22,7 @@ import { isNoOp, NO_OP } from "../group/no-op.ts";
 import type { ReplyAddress } from "../group/outbound.ts";
 import type { OriginSink, RequestContext } from "../group/request.ts";
 import type { Operation } from "../machine/operation.ts";
+import { sizeOf } from "../machine/operations/table.ts";
 import { replyBytes } from "../resp/reply-size.ts";
 import type { ForwardedMessage, ForwardMessage } from "../wire/peer-messages.ts";
 import type { ForwardFilter } from "./forward-filter.ts";
@@ -30,6 +35,12 @@ type Outcome = ForwardedMessage["outcome"];
 
 /** Smaller replies cannot fill a link's queue, because a node forwards a limited number of requests. */
 const LARGE_REPLY_BYTES = 1024;
+
+/**
+ * Operations up to this size may use the limit on writes in progress twice. Their origin cannot see that the leader is
+ * full, and a renewal or release must not fail because of other clients' large values.
+ */
+const SMALL_OPERATION_BYTES = BYTES_IN_FLIGHT_MAX / FORWARDED_OPERATIONS_MAX;
 
 /** The operations in progress that one node has sent since its last start. */
 interface Origin {
@@ -127,7 +138,7 @@ export class ForwardedOperations {
     for (let position = 0; position < requests.length; position += 1) {
       const { operation } = present(requests[position], "within bounds");
       const sink = new ForwardedSink(this, from, message, position);
-      const rejection = this.#rejection(sink.read, isAdmitted, isDiskUnhealthy);
+      const rejection = this.#rejection(operation, sink.read, isAdmitted, isDiskUnhealthy);
       if (rejection === null) this.#start(withoutLateLoss(operation, from), sink, floor);
       else this.#reply(sink, "refused", rejection.reply, rejection.leader);
     }
@@ -186,6 +197,7 @@ export class ForwardedOperations {
 
   /** Returns null if the operation is accepted. If `leader` is this node, the origin gives the error to its client. */
   #rejection(
+    operation: Operation,
     read: boolean,
     isAdmitted: boolean,
     isDiskUnhealthy: boolean,
@@ -199,7 +211,8 @@ export class ForwardedOperations {
     }
     // This node is about to transfer the leadership.
     if (isStopping || isDiskUnhealthy) return { reply: errors.NOT_LEADING, leader: 0 };
-    return load.full ? { reply: errors.TOO_MANY_IN_FLIGHT, leader: self } : null;
+    const isFull = load.full && (load.reaches(2) || sizeOf(operation) > SMALL_OPERATION_BYTES);
+    return isFull ? { reply: errors.TOO_MANY_IN_FLIGHT, leader: self } : null;
   }
 }
 

@@ -1,7 +1,11 @@
 /** The requests that a node forwards in one turn share a message, and so do their replies. */
 import * as assert from "uvu/assert";
 import { ByteWriter } from "../../src/base/encoding/bytes.ts";
-import { FORWARD_BATCH_REQUESTS_MAX, FORWARDED_OPERATIONS_MAX } from "../../src/base/limits.ts";
+import {
+  BYTES_IN_FLIGHT_MAX,
+  FORWARD_BATCH_REQUESTS_MAX,
+  FORWARDED_OPERATIONS_MAX,
+} from "../../src/base/limits.ts";
 import { NO_LEADER_IN_TIME, TOO_MANY_IN_FLIGHT } from "../../src/group/error-replies.ts";
 import { encodePeerBody } from "../../src/wire/peer-codec.ts";
 import { batchLength } from "../../src/wire/peer-messages.ts";
@@ -56,6 +60,18 @@ suite("replica/forward-batches", (test) => {
     assert.is(replies.pop(), TOO_MANY_IN_FLIGHT);
     assert.ok(replies.every((reply, index) => reply === index + 1));
     assert.not.ok(origin.core.isBacklogged());
+  });
+
+  test("a leader that is full of large values still accepts small forwarded writes, up to twice its limit", () => {
+    const { world, leader, origin } = ready();
+    const release = (key: string) =>
+      world.answered(origin.write(0, { kind: "delete", db: 0, keys: [key] }));
+
+    leader.core.load.add(1, BYTES_IN_FLIGHT_MAX);
+    assert.equal(release("k".repeat(20_000)), TOO_MANY_IN_FLIGHT);
+    assert.is(release("k"), 0);
+    leader.core.load.add(1, BYTES_IN_FLIGHT_MAX);
+    assert.equal(release("k"), TOO_MANY_IN_FLIGHT);
   });
 
   test("a group that has stopped replying is no backlog, so it does not delay other groups", () => {
