@@ -362,6 +362,63 @@ suite("server/overload", (test) => {
     });
   }
 
+  for (const [place, command, perIteration, capacity] of [
+    ["the intake", SET, INTAKE_COMMANDS_MAX, Infinity],
+    ["the end of a very deep pipeline", SET, 2_000, 2_000],
+    ["the fair queue", script("free", "x".repeat(1_024)), 50, 50],
+  ] as const) {
+    test(`acquisitions that fill their connection's buffer at ${place} are shed for its renewals`, async () => {
+      const { stage, clients } = busyTenant(1);
+      const [holder] = clients;
+      stage.capacity = capacity;
+      /** The number of commands up to the renewal of each iteration. */
+      const ends: number[] = [];
+      let waitMs = 0;
+      while (stage.nowMs < 5_000) {
+        for (let part = 0; part < 3 * 10; part += 1)
+          holder.send(command, Math.floor(perIteration / 10));
+        holder.send(RENEW, 1);
+        ends.push(holder.sent);
+        await stage.iterate(100);
+        waitMs = 100 * ends.filter((end) => end > holder.replies.length).length;
+        assert.ok(waitMs <= 2 * STANDING_MS, `${waitMs} ms at ${stage.nowMs} ms`);
+      }
+      assert.ok(waitMs <= STANDING_MS, `the last renewal waited for ${waitMs} ms`);
+      // Here, each check of the replica leaves the log idle for a whole iteration.
+      assert.ok(stage.started >= 0.7 * perIteration * ends.length, `${stage.started} have run`);
+      await stage.drain([holder], 100);
+      assert.ok(ends.every((end) => holder.replies[end - 1] === "+OK"));
+    });
+  }
+
+  test("a long burst of acquisitions is shed once a renewal waits behind it", async () => {
+    const { stage, clients } = busyTenant(1);
+    const [holder] = clients;
+    holder.send(ACQUIRE, 10_000);
+    while (stage.nowMs < 500) await stage.iterate(50);
+    holder.send(RENEW, 1);
+    await stage.drain(clients, 50);
+    assert.ok(stage.nowMs <= 500 + 2 * STANDING_MS, `${stage.nowMs} ms`);
+    assert.is(holder.replies.at(-1), "+OK");
+  });
+
+  for (const [speed, command] of [
+    ["slow", HEAVY],
+    ["fast", LARGE],
+  ] as const) {
+    test(`a ${speed} bulk load of plain data is not shed, even while acquisitions of its tenant are`, async () => {
+      const { stage, clients } = busyTenant(8);
+      const [loader] = stage.connect(1, FIRST_TENANT_DATABASE);
+      while (stage.nowMs < 6_000) {
+        loader.send(command, 60);
+        await offer(stage, clients, 3);
+      }
+      await stage.drain([loader], 50);
+      assert.is(count([loader], "+OK"), loader.sent);
+      assert.ok(count(clients, REJECTED) > 0);
+    });
+  }
+
   test("no shape of renewal or release is shed, and a shed transaction ends", async () => {
     const { stage, clients } = busyTenant(48);
     const [holder] = clients;

@@ -50,6 +50,14 @@ export function classOf(plan: Plan, session: Context): CommandClass {
   return session.lastCommand.startsWith("script|") ? "ambiguous" : "work";
 }
 
+/** False for plain data commands. Every script and transaction counts, because many lock libraries use them. */
+export function mayUseLock(plan: Plan, { lastCommand }: Context): boolean {
+  if (plan.kind === "script" || lastCommand === "exec") return true;
+  if (plan.kind !== "operation") return plan.kind.startsWith("lock-");
+  const { operation } = plan;
+  return operation.kind === "set" ? operation.when === "nx" : operation.kind.startsWith("lock-");
+}
+
 /** Returns what to look up for a command that is not `upkeep`. Nothing is looked up for a plain acquisition. */
 export function claimsOf(plan: Plan, { lastCommand, watched, transaction }: Context): Claim[] {
   if (plan.kind === "script") return [scriptClaim(plan.keys, plan.args)];

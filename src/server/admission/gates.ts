@@ -8,7 +8,7 @@ import { NO_GROUP } from "../../router/routes.ts";
 import { CatchUp } from "../catch-up.ts";
 import { DEGRADED, OVERLOADED } from "../error-replies.ts";
 import type { TenantTraffic } from "./tenant-traffic.ts";
-import { claimsOf, classOf, mayReleaseUnowned } from "./classify.ts";
+import { claimsOf, classOf, mayReleaseUnowned, mayUseLock } from "./classify.ts";
 import type { Hold, Request, Verdict } from "./request.ts";
 import { isResent } from "./request.ts";
 
@@ -92,6 +92,7 @@ export class Gates {
   /** Refuses an overdue command that has found no room, and those behind it, unless they may renew or release a lock. */
   #ageLimit(request: Request): Verdict {
     const { plan, connection } = request;
+    connection.input.usesLocks ||= mayUseLock(plan, connection.session);
     const { overdue } = connection.input;
     if (overdue === null || request.isExempt) return null;
     overdue.isShedding ||= request.wasHeld;

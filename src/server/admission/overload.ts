@@ -2,8 +2,9 @@
  * Decides when commands have waited too long for the node. This is the only age limit.
  *
  * A queue that a burst has caused drains by itself, so a tenant is overloaded only once its queue is *standing*: it holds
- * the input of {@link STANDING_MS}, either on many connections, or on one that TCP does not throttle as it does a bulk
- * load. From then on, input is overdue after {@link WAIT_MS_MAX}, until nothing has waited that long for a while.
+ * the input of {@link STANDING_MS}, either on many connections, or on one where a renewal may wait behind it. From then
+ * on, input is overdue after {@link WAIT_MS_MAX}, until nothing has waited that long for a while. A bulk load of plain
+ * data delays no holder, so it only meets back-pressure.
  *
  * Waits are measured on a clock that runs only while the tenant's waiting commands start, so a pause of the process or an
  * election adds little to them.
@@ -20,7 +21,7 @@ export const STANDING_MS: Millis = 1_000;
 /** An overload ends this long after its last late command, and none begins this soon after a change of leader. */
 export const SETTLE_MS: Millis = 3_000;
 
-/** Up to this many connections of one tenant can run bulk loads without a refusal. */
+/** With more connections of one tenant behind than this, the cause is its clients' demand and not a few bulk loads. */
 export const DEEP_PIPELINES_MAX = 32;
 
 /** Input that arrives within this time is one part, which counts from its first byte. */
@@ -105,8 +106,10 @@ export class Overload {
 export class InputLag {
   /** True while the wait is for a pipeline barrier. That takes a round trip on an idle node too, so only a late reply counts. */
   isAtBarrier = false;
-  /** True once the connection has filled its input buffer. */
+  /** True once the connection has filled its input buffer. Later input has waited in the network for an unknown time. */
   isThrottled = false;
+  /** True if the connection may serve a holder. */
+  usesLocks = false;
   readonly #overload: Overload;
   readonly #backlog: Backlog;
   /** The end of each part of the input, and the connection's total wait at its arrival. Oldest first. */
@@ -143,9 +146,7 @@ export class InputLag {
     this.#waitedMs = this.#waitedBy(nowMs);
     this.#startedAtMs = nowMs;
     this.#clockMs = backlog.clock(nowMs);
-    const ageMs = this.#waitedMs - (this.#parts[0]?.waitedMs ?? Infinity);
-    if (ageMs >= WAIT_MS_MAX && this.#isStanding(ageMs, nowMs))
-      this.#overload.declare(backlog, nowMs);
+    if (this.#isStanding(nowMs)) this.#overload.declare(backlog, nowMs);
     while ((this.#parts[0]?.through ?? Infinity) <= offset) this.#parts.shift();
     return nowMs < backlog.overloadedUntilMs;
   }
@@ -154,11 +155,10 @@ export class InputLag {
   overdue(nowMs: Millis): OverdueInput | null {
     const backlog = this.#backlog;
     if (nowMs >= backlog.overloadedUntilMs) return null;
-    const totalMs = this.#waitedBy(nowMs);
-    // A flood refills its buffer at once, so refusing it sooner would only take time from other tenants.
-    const limitMs = this.isThrottled ? 2 * STANDING_MS : WAIT_MS_MAX;
-    if (totalMs - (this.#parts[0]?.waitedMs ?? Infinity) < limitMs) return null;
-    if (!this.isThrottled || backlog.isCrowded(nowMs)) this.#overload.declare(backlog, nowMs);
+    const totalMs = this.isThrottled ? Infinity : this.#waitedBy(nowMs);
+    const isLate = totalMs - (this.#parts[0]?.waitedMs ?? Infinity) >= WAIT_MS_MAX;
+    if (!isLate || this.#isBulkLoad(nowMs)) return null;
+    this.#overload.declare(backlog, nowMs);
     const last = this.#parts.findLast(({ waitedMs }) => totalMs - waitedMs >= PART_MS);
     return { through: last?.through ?? 0, isShedding: false, currentGroups: null };
   }
@@ -167,12 +167,19 @@ export class InputLag {
     this.#backlog.connections.delete(this);
   }
 
-  #isStanding(ageMs: Millis, nowMs: Millis): boolean {
-    const keepsSending = !this.isThrottled && this.#parts.length * PART_MS >= STANDING_MS;
-    if (keepsSending && ageMs >= STANDING_MS + WAIT_MS_MAX) return true;
+  #isStanding(nowMs: Millis): boolean {
+    const sentMs = this.isThrottled ? 0 : (this.#parts[0]?.waitedMs ?? this.#waitedMs);
+    const ageMs = this.#waitedMs - sentMs;
     // A burst that nothing follows may take twice as long.
-    const quietMs = Math.min(ageMs, this.#clockMs - this.#backlog.arrivedMs);
-    return ageMs - quietMs / 2 >= STANDING_MS && this.#backlog.isCrowded(nowMs);
+    const stoodMs = ageMs - Math.min(ageMs, this.#clockMs - this.#backlog.arrivedMs) / 2;
+    if (stoodMs < STANDING_MS || this.#isBulkLoad(nowMs)) return false;
+    // A single connection is weaker evidence, and its burst harms no one until later input waits behind it.
+    const isFollowed = this.#parts.length > 1 && stoodMs >= STANDING_MS + WAIT_MS_MAX;
+    return isFollowed || this.#backlog.isCrowded(nowMs);
+  }
+
+  #isBulkLoad(nowMs: Millis): boolean {
+    return !this.usesLocks && (this.isThrottled || !this.#backlog.isCrowded(nowMs));
   }
 
   #waitedBy(nowMs: Millis): Millis {

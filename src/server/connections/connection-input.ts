@@ -25,10 +25,13 @@ import type { PendingReply } from "./reply-queue.ts";
 import type { ClientSession } from "./session.ts";
 import type { Counters } from "../diagnostics/statistics.ts";
 
-/** A connection's input is paused at this many commands in flight. A deeper pipeline gains nothing. */
+/**
+ * A connection's input is paused at this many commands in flight. A deeper pipeline gains nothing. Overdue input is
+ * exempt, because its refusals wait in the same queue and must outpace the client.
+ */
 const PIPELINE_MAX = 10_000;
 
-/** A connection stops reading its socket once this many bytes are buffered behind a blocked command. */
+/** A connection whose commands wait stops reading its socket once this many bytes are buffered. */
 const BLOCKED_INPUT_BYTES_MAX = 1024 * 1024;
 
 /**
@@ -46,7 +49,7 @@ export const PAUSE = {
   heavyWindow: 1 << 3,
   /** `StaleInput` has yet to determine whether the client has disconnected. */
   staleInput: 1 << 4,
-  /** A buffer or pipeline limit was reached. The socket is read only while the client has many replies to read. */
+  /** A buffer or pipeline limit was reached. A full buffer is filled further only while the client has many replies to read. */
   backPressure: 1 << 5,
   /** The client has sent SHUTDOWN. This pause never ends. */
   shutdown: 1 << 6,
@@ -127,6 +130,8 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
   heldBytes = 0;
   /** The size of the commands queued since MULTI, and of the watched keys. */
   queuedBytes = 0;
+  /** True once a command may have acquired a lock, so that the buffered input may contain its renewal. */
+  usesLocks = false;
   #running = false;
   /** Null unless commands wait for the node. */
   #lag: InputLag | null = null;
@@ -321,11 +326,12 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     if ((this.pausedBy & PAUSE.backPressure) === 0 || (this.pausedBy & PAUSE.shutdown) !== 0)
       return;
     if (this.#lifecycle.isClosed || this.#lifecycle.isEnding) return;
+    if (this.#lag !== null) this.markOverdue(this.#host.nowMs());
     const queue = this.#output.queue;
     if (
       (this.window.isFull && this.#decoder.bufferedBytes >= BLOCKED_INPUT_BYTES_MAX) ||
       this.#host.intake.isWaiting(this) ||
-      queue.length >= PIPELINE_MAX / 2 ||
+      (queue.length >= PIPELINE_MAX / 2 && !this.isNextOverdue) ||
       queue.requestBytes + queue.replyBytes >= CONNECTION_INPUT_BYTES_MAX / 2 ||
       !this.#output.hasRoom(this.#socket.writableLength)
     ) {
@@ -411,6 +417,7 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     this.#output.writeReady();
     this.runPostponedIfDue();
     this.resume();
+    this.#updateLag();
     if (!this.#lifecycle.isClosed) this.#owner.closeIfOverLimit();
   }
 
@@ -465,7 +472,8 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     this.#lag.isAtBarrier =
       (this.pausedBy & (PAUSE.postponed | PAUSE.fairQueue)) === PAUSE.postponed;
     if (this.#overdue !== null) this.#overdue.isShedding = true;
-    this.#lag.isThrottled ||= (this.pausedBy & PAUSE.backPressure) !== 0;
+    this.#lag.usesLocks = this.usesLocks;
+    this.#lag.isThrottled ||= (this.pausedBy & PAUSE.backPressure) !== 0 && this.#isBufferFull;
     this.#lag.arrived(inputBytes, this.chunkAtMs);
   }
 
@@ -475,7 +483,14 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     if (this.#lifecycle.isClosed || (pausedBy & PAUSE.blocked) !== 0) return false;
     if ((pausedBy & PAUSE.heldBack) !== 0) return (pausedBy & PAUSE.fairQueue) !== 0;
     const pauses = PAUSE.heavyWindow | PAUSE.postponed | PAUSE.staleInput;
-    return (pausedBy & pauses) !== 0 || this.#host.intake.isWaiting(this);
+    if ((pausedBy & pauses) !== 0 || this.#host.intake.isWaiting(this)) return true;
+    return (pausedBy & PAUSE.backPressure) !== 0 && this.#output.unsentBytes() < OUTPUT_PAUSE_BYTES;
+  }
+
+  /** Until then the socket is read, because input that stays there can neither be timed nor rejected. */
+  get #isBufferFull(): boolean {
+    const bytesMax = Math.min(BLOCKED_INPUT_BYTES_MAX, this.#host.intake.bytesPerConnection);
+    return this.#decoder.bufferedBytes >= bytesMax;
   }
 
   #endLag(): void {
@@ -497,9 +512,7 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     const { bufferedBytes } = this.#decoder;
     // The last commands of a closing client run at once, before those that it may send on a new connection.
     if (bufferedBytes === 0 || this.#lifecycle.hasInputEnded || intake.admits(this)) return false;
-    // Reading continues while there is room, because input that stays in the socket cannot be rejected in time.
-    if (bufferedBytes >= Math.min(BLOCKED_INPUT_BYTES_MAX, intake.bytesPerConnection))
-      this.#applyBackPressure();
+    if (this.#isBufferFull) this.#applyBackPressure();
     return true;
   }
 
@@ -523,7 +536,7 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     }
     const queue = this.#output.queue;
     if (
-      queue.length < PIPELINE_MAX &&
+      (queue.length < PIPELINE_MAX || this.isNextOverdue) &&
       queue.requestBytes + queue.replyBytes < CONNECTION_INPUT_BYTES_MAX &&
       this.#output.hasRoom(this.#socket.writableLength)
     ) {
@@ -546,7 +559,7 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     // A stream may be waiting for its agent to receive an earlier reply [S10].
     const isStreamFull = this.#owner.stream !== null && this.#socket.writableLength > 0;
     const isOwed = isStreamFull || this.#output.unsentBytes() >= OUTPUT_PAUSE_BYTES;
-    if (isOwed) this.#socket.resume();
+    if (isOwed || !this.#isBufferFull) this.#socket.resume();
     else this.#socket.pause();
     const held = this.#decoder.bufferedBytes + this.#heldChunks * CHUNK_OVERHEAD_BYTES;
     this.#countHeld(isOwed ? held : 0);

@@ -117,9 +117,10 @@ suite("streams on a simulated node", (test) => {
     const link = new TestLink(node);
     // Overdue commands run while their connection's window has room.
     const counts = Array.from({ length: 4 * HEAVY_WINDOW_START }, (_, at) => `:${at + 1}\r\n`);
-    const data = link.data(...counts.map(() => "APPEND k x"));
+    const append = (key: string): string => `EVAL "${CALL}" 0 append ${key} x`;
+    const data = link.data(...counts.map(() => append("k")));
     link.send({ ...OPEN, resentThrough: data.bytes.length }, data);
-    const other = node.run(...counts.map(() => "APPEND l x"));
+    const other = node.run(...counts.map(() => append("l")));
     const { overload } = node.frontEnd.intake;
     overload.isOn = () => true;
     overload.backlogOf(0).overloadedUntilMs = Infinity;
