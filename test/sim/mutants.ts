@@ -1903,7 +1903,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "commands for a failed group fill the window of every flow",
     file: "server/admission/command-queue.ts",
-    find: "?? 0) < RESERVED_MS) return true;",
+    find: "?? 0) < CHEAP_MS) return true;",
     replace: "?? 0) < 0) return true;",
     scenario: { file: "sim/fair-queue.long.ts", title: "failed group" },
   },

@@ -15,11 +15,9 @@ import type { Command, Estimates } from "./estimates.ts";
 import { COMMAND_MS } from "./estimates.ts";
 import { FairQueue } from "./fair-queue.ts";
 import type { Flow, Flows } from "./flows.ts";
-import { NEGLIGIBLE_MS, SCANS } from "./measured-work.ts";
+import { POLL_MS } from "./intake.ts";
+import { CHEAP_MS, NEGLIGIBLE_MS, SCANS, SHARED_WINDOW_MS } from "./measured-work.ts";
 import type { LongCommandRota } from "./long-command-rota.ts";
-
-/** The unanswered work per queue while several flows are active. A command with more work is long. */
-export const SHARED_WINDOW_MS: Millis = 10;
 
 /**
  * The window of short commands grows by this part of the time that replies take while the node is idle, which a slow disk
@@ -32,15 +30,11 @@ const IDLE_SAMPLE_MS: Millis = 100;
 /** The window of a flow that is alone. It keeps the groups busy, and limits the first wait of a flow that joins. */
 export const ALONE_WINDOW_MS: Millis = 100;
 
-/** A flow may have this much unanswered work even in a full window, whose commands may be waiting for a failed group. */
-export const RESERVED_MS: Millis = 1;
-
-/** A command no longer counts after this long without a reply. It is waiting for something other than the CPU. */
-export const OVERDUE_MS: Millis = 2_000;
+/** The longest that one command delays its flow, by a pause or unanswered. By then it is not waiting for the CPU. */
+export const DELAY_MS_MAX: Millis = 2_000;
 
 /** The pause after a long command is this multiple of its work, for each node on which the flow is active. */
 const PAUSE_FACTOR = 2;
-export const PAUSE_MS_MAX: Millis = 2_000;
 
 /** A command with more work, or a new script or scan, waits until this node is first in the rota. */
 export const VERY_LONG_MS: Millis = 5 * SHARED_WINDOW_MS;
@@ -48,11 +42,12 @@ export const VERY_LONG_MS: Millis = 5 * SHARED_WINDOW_MS;
 /** The slowest scripts take this many times as long as their steps suggest. */
 const SLOWNESS_MAX = 5;
 
-/** A node waits for its peers' reports as long as a reply takes, within these bounds. */
-export const NOTICE_MS = { least: 10, most: 100 };
-
-/** How often waiting commands are checked if no reply arrives. */
-const CHECK_MS: Millis = 5;
+export interface QueuePorts {
+  readonly clock: Pick<Clock, "monotonicMs">;
+  readonly scheduler: Pick<Scheduler, "after" | "defer">;
+  readonly busyMs?: () => Millis;
+  readonly overload?: Pick<Overload, "isOn">;
+}
 
 export interface Waiter {
   /** True if the command may renew or release a lock. It goes before its flow's other commands. */
@@ -102,11 +97,7 @@ class Window {
 }
 
 export class CommandQueue {
-  readonly #clock: Pick<Clock, "monotonicMs">;
-  readonly #scheduler: Pick<Scheduler, "after" | "defer">;
-  readonly #readReports: () => void;
-  readonly #busyMs: () => Millis;
-  readonly #isOverloaded: (nowMs: Millis) => boolean;
+  readonly #ports: QueuePorts & { readonly readReports: () => void };
   readonly #flows: Pick<Flows, "isShared" | "nodesOf">;
   readonly #estimates: Estimates;
   readonly #rota: LongCommandRota;
@@ -123,22 +114,12 @@ export class CommandQueue {
   #hasTimer = false;
 
   constructor(
-    ports: {
-      readonly clock: Pick<Clock, "monotonicMs">;
-      readonly scheduler: Pick<Scheduler, "after" | "defer">;
-      readonly readReports: () => void;
-      readonly busyMs?: () => Millis;
-      readonly overload?: Pick<Overload, "isOn">;
-    },
+    ports: QueuePorts & { readonly readReports: () => void },
     flows: Pick<Flows, "isShared" | "nodesOf">,
     estimates: Estimates,
     rota: LongCommandRota,
   ) {
-    this.#clock = ports.clock;
-    this.#scheduler = ports.scheduler;
-    this.#readReports = ports.readReports;
-    this.#busyMs = ports.busyMs ?? (() => 0);
-    this.#isOverloaded = (nowMs) => ports.overload?.isOn(nowMs) === true;
+    this.#ports = ports;
     this.#flows = flows;
     this.#estimates = estimates;
     this.#rota = rota;
@@ -162,7 +143,7 @@ export class CommandQueue {
 
   /** Queues a command for which {@link tryStart} has returned `wait`. */
   wait(command: Command, waiter: Waiter): void {
-    const waiting = { command, waiter, sinceMs: this.#clock.monotonicMs() };
+    const waiting = { command, waiter, sinceMs: this.#ports.clock.monotonicMs() };
     this.#windowOf(command, this.#estimates.of(command)).queue.push(
       command.flow,
       waiting,
@@ -177,6 +158,10 @@ export class CommandQueue {
     return this.#needsRota(command, this.#windowOf(command, this.#estimates.of(command)));
   }
 
+  #isOverloaded(nowMs: Millis): boolean {
+    return this.#ports.overload?.isOn(nowMs) === true;
+  }
+
   #windowOf(command: Command, estimateMs: Millis): Window {
     if (estimateMs <= SHARED_WINDOW_MS) return this.#windows.short;
     return this.#estimates.isNew(command) ? this.#windows.new : this.#windows.long;
@@ -186,7 +171,8 @@ export class CommandQueue {
   #hasRoom(window: Window, flow: Flow, nowMs: Millis, isNext: boolean): boolean {
     const { isShared } = this.#flows;
     if (isShared && nowMs < (window.pausedUntilMs.get(flow) ?? nowMs)) return false;
-    if ((window.unansweredMs.get(flow) ?? 0) < RESERVED_MS) return true;
+    // Each flow has a reserve, because the commands that fill the window may be waiting for a failed group.
+    if ((window.unansweredMs.get(flow) ?? 0) < CHEAP_MS) return true;
     const idleMs = window === this.#windows.short ? this.#idle.part * this.#latencyMs : 0;
     const extraMs = LATENCY_PART * idleMs;
     // In an overload, late replies show that the estimates are too low, and that renewals wait in the log.
@@ -207,14 +193,15 @@ export class CommandQueue {
     return !this.#needsRota(command, window) || this.#rota.ask(command.flow, nowMs, this.#noticeMs);
   }
 
+  /** A peer's report takes as long as a reply, and may wait for that node's window of work. */
   get #noticeMs(): Millis {
-    return Math.min(NOTICE_MS.least + this.#latencyMs, NOTICE_MS.most);
+    return Math.min(SHARED_WINDOW_MS + this.#latencyMs, ALONE_WINDOW_MS);
   }
 
   #start(command: Command, window: Window, estimateMs: Millis, nowMs: Millis): StartedCommand {
     const isFirst = this.#needsRota(command, window);
     if (isFirst) {
-      this.#rota.hold(command.flow, nowMs, nowMs + OVERDUE_MS);
+      this.#rota.hold(command.flow, nowMs, nowMs + DELAY_MS_MAX);
       this.#serveSoon();
     }
     const running = { command, window, estimateMs, startedAtMs: nowMs, isFirst };
@@ -224,15 +211,17 @@ export class CommandQueue {
       finish: (replyBytes) => {
         // The first measurement can arrive after its reply.
         if (isFirst && mayRunLong(command) && !this.#estimates.isMeasured(command))
-          this.#scheduler.after(Math.ceil(this.#noticeMs), () => this.#finish(running, replyBytes));
+          this.#ports.scheduler.after(Math.ceil(this.#noticeMs), () =>
+            this.#finish(running, replyBytes),
+          );
         else this.#finish(running, replyBytes);
       },
     };
   }
 
   #finish(running: Running, replyBytes: number): void {
-    if (running.isFirst) this.#readReports();
-    const workMs = this.#estimates.learn(running, replyBytes, this.#clock.monotonicMs());
+    if (running.isFirst) this.#ports.readReports();
+    const workMs = this.#estimates.learn(running, replyBytes, this.#ports.clock.monotonicMs());
     running.command.flow.workMs += workMs;
     if (running.isFirst || workMs > SHARED_WINDOW_MS) this.#pause(running, workMs);
     this.#finished.push(running);
@@ -240,15 +229,15 @@ export class CommandQueue {
   }
 
   #pause({ command: { flow }, window, startedAtMs, isFirst }: Running, workMs: Millis): void {
-    const nowMs = this.#clock.monotonicMs();
+    const nowMs = this.#ports.clock.monotonicMs();
     if (isFirst && workMs > VERY_LONG_MS) {
       const tookMs = Math.min(nowMs - startedAtMs, SLOWNESS_MAX * workMs);
-      this.#rota.hold(flow, nowMs, nowMs + Math.min(PAUSE_FACTOR * tookMs, PAUSE_MS_MAX));
+      this.#rota.hold(flow, nowMs, nowMs + Math.min(PAUSE_FACTOR * tookMs, DELAY_MS_MAX));
       return;
     }
     if (isFirst) this.#rota.hold(flow, nowMs, nowMs);
     if (workMs <= SHARED_WINDOW_MS) return;
-    const pauseMs = Math.min(PAUSE_FACTOR * this.#flows.nodesOf(flow) * workMs, PAUSE_MS_MAX);
+    const pauseMs = Math.min(PAUSE_FACTOR * this.#flows.nodesOf(flow) * workMs, DELAY_MS_MAX);
     this.#windows.long.pausedUntilMs.set(flow, nowMs + pauseMs);
     if (window === this.#windows.new) window.pausedUntilMs.set(flow, nowMs + pauseMs);
   }
@@ -256,28 +245,28 @@ export class CommandQueue {
   #serveSoon(): void {
     if (this.#isDeferred) return;
     this.#isDeferred = true;
-    this.#scheduler.defer(() => {
+    this.#ports.scheduler.defer(() => {
       this.#isDeferred = false;
       this.#serve();
     });
   }
 
   #serve(): void {
-    const nowMs = this.#clock.monotonicMs();
+    const nowMs = this.#ports.clock.monotonicMs();
     if (nowMs - this.#idle.atMs >= IDLE_SAMPLE_MS) {
-      const busyMs = this.#busyMs();
+      const busyMs = this.#ports.busyMs?.() ?? 0;
       const busyPart = (busyMs - this.#idle.busyMs) / (nowMs - this.#idle.atMs);
       this.#idle = { part: Math.max(0, 1 - busyPart), atMs: nowMs, busyMs };
     }
     for (const running of this.#finished) {
-      const tookMs = Math.min(nowMs - running.startedAtMs, OVERDUE_MS);
+      const tookMs = Math.min(nowMs - running.startedAtMs, DELAY_MS_MAX);
       if (running.window === this.#windows.short)
         this.#latencyMs = Math.max(tookMs, LATENCY_DECAY * this.#latencyMs);
       this.#release(running);
     }
     this.#finished = [];
     for (const running of this.#running) {
-      if (nowMs - running.startedAtMs < OVERDUE_MS) break;
+      if (nowMs - running.startedAtMs < DELAY_MS_MAX) break;
       this.#release(running);
     }
     const windows = Object.values(this.#windows);
@@ -286,7 +275,7 @@ export class CommandQueue {
     const isIdle = this.#rota.isEmpty && windows.every(({ queue }) => queue.isEmpty);
     if (this.#hasTimer || isIdle) return;
     this.#hasTimer = true;
-    this.#scheduler.after(CHECK_MS, () => {
+    this.#ports.scheduler.after(POLL_MS, () => {
       this.#hasTimer = false;
       this.#serveSoon();
     });

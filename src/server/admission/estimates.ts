@@ -3,17 +3,16 @@ import type { Millis } from "../../base/ids.ts";
 import { SCRIPTS_KNOWN_MAX } from "../../base/limits.ts";
 import type { Flow } from "./flows.ts";
 import type { MeasuredWork } from "./measured-work.ts";
-import { FIRST_RUN, FIRST_RUN_MS_LEAST } from "./measured-work.ts";
+import { CHEAP_MS, FIRST_RUN, SHARED_WINDOW_MS } from "./measured-work.ts";
 
 /** The work of the simplest command. */
 export const COMMAND_MS: Millis = 0.01;
 
-/** The work of a heavy command until the flow has run one of its kind. The queue counts this as long. */
-const NEW_KIND_MS: Millis = 12;
+/** The work of a heavy command until the flow has run one of its kind. It is just enough to count as long. */
+const NEW_KIND_MS: Millis = SHARED_WINDOW_MS + CHEAP_MS;
 
 /** After this many cheap new scripts in a row, the next one is expected to be like them, but not free. */
 const TRUSTED_SCRIPTS = 8;
-const TRUSTED_MS_LEAST: Millis = 1;
 
 /** The sizes that take a millisecond. Every replica must also store a request. */
 const BYTES_PER_MS = { request: 16 * 1024, reply: 64 * 1024 };
@@ -75,7 +74,7 @@ export class Estimates {
     if (!flow.estimates.has(kind)) {
       if (flow.estimates.size >= SCRIPTS_KNOWN_MAX) flow.estimates.clear();
       if (isScript) {
-        const isCheap = ownMs <= FIRST_RUN_MS_LEAST && !this.#hasSurprised(command);
+        const isCheap = ownMs <= SHARED_WINDOW_MS && !this.#hasSurprised(command);
         const count = isCheap ? flow.newScripts.count + 1 : 0;
         const firstRunMs = this.#measured.of(db, FIRST_RUN);
         flow.newScripts = { count, atMs: nowMs, workMs: nextMs, firstRunMs };
@@ -88,10 +87,10 @@ export class Estimates {
   /** A flow that generates a new script for each call is trusted only while such scripts are cheap. */
   #ofNewKind(command: Command): Millis {
     if (!command.isScript) return NEW_KIND_MS;
-    if (this.isMeasured(command)) return TRUSTED_MS_LEAST;
+    if (this.isMeasured(command)) return CHEAP_MS;
     const { count, workMs } = command.flow.newScripts;
     const isTrusted = count >= TRUSTED_SCRIPTS && !this.#hasSurprised(command);
-    return isTrusted ? Math.max(workMs, TRUSTED_MS_LEAST) : NEW_KIND_MS;
+    return isTrusted ? Math.max(workMs, CHEAP_MS) : NEW_KIND_MS;
   }
 
   /** True if a new script has been expensive on any node since the flow's last one finished here. */

@@ -2,8 +2,8 @@
 import type { Millis } from "../../base/ids.ts";
 import type { FlowLoad, FlowStatistics } from "../../commands/statistics.ts";
 
-/** A flow stays active for this long after a command. A client that only holds a lock renews it about this often. */
-const ACTIVE_MS: Millis = 10_000;
+/** How long a command, a measurement or a peer's report counts. A client that only holds a lock renews it about this often. */
+export const ACTIVE_MS: Millis = 10_000;
 
 /** An inactive flow is forgotten after this long. */
 const KEPT_MS: Millis = 600_000;

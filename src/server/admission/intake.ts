@@ -19,8 +19,8 @@ const OVERDUE_COMMANDS_MAX = 4 * INTAKE_COMMANDS_MAX;
 /** The input that all waiting connections together may buffer. Each can buffer at least one read. */
 const BUFFERED_BYTES_MAX = 64 * 1024 * 1024;
 
-/** How often the queue is checked while uncommitted writes prevent any progress. */
-const POLL_MS = 5;
+/** How often a queue is checked while no event announces its progress. */
+export const POLL_MS = 5;
 
 /** A connection whose commands can be delayed while the node is overloaded. */
 export interface IntakeClient {

@@ -7,14 +7,14 @@
  */
 import type { Millis } from "../../base/ids.ts";
 import type { Flow } from "./flows.ts";
+import { POLL_MS } from "./intake.ts";
 import type { Peers } from "../tenants/tenant-rates.ts";
 
-/** A node repeats its numbers this often. Older ones are ignored, because their node has probably failed. */
+/** A node repeats its numbers this often. */
 const REPEAT_MS: Millis = 250;
-const AGE_MS_MAX: Millis = 1_000;
 
-/** A number is given up if no command has asked for it for this long. */
-const UNWANTED_MS: Millis = 20;
+/** A number lapses after this many missed repetitions: reports of its node, or polls of its waiting command. */
+const MISSES_MAX = 4;
 
 /** The number of a node whose command is running. */
 const RUNNING = 0;
@@ -46,7 +46,9 @@ export class LongCommandRota {
     const name = `turn:${flow.label}=`;
     const others = reports.flatMap(({ text, ageMs }) => {
       const word = text.split(" ").find((one) => one.startsWith(name));
-      return word === undefined || ageMs >= AGE_MS_MAX ? [] : Number(word.slice(name.length));
+      return word === undefined || ageMs >= MISSES_MAX * REPEAT_MS
+        ? []
+        : Number(word.slice(name.length));
     });
     if (entry === undefined) {
       // The fraction breaks ties.
@@ -55,7 +57,7 @@ export class LongCommandRota {
       this.#own.set(flow, entry);
       this.#tell(nowMs);
     }
-    entry.endsAtMs = nowMs + UNWANTED_MS;
+    entry.endsAtMs = nowMs + MISSES_MAX * POLL_MS;
     const isHeard = reports.length === 0 || nowMs - entry.drawnAtMs >= noticeMs;
     return isHeard && Math.min(...others) >= entry.number;
   }

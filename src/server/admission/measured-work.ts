@@ -4,16 +4,19 @@
  */
 import type { Millis } from "../../base/ids.ts";
 import { SCRIPTS_KNOWN_MAX } from "../../base/limits.ts";
+import { ACTIVE_MS } from "./flows.ts";
 
 /** Less work than this is not recorded, and a flow that is alone need not account for it. */
 export const NEGLIGIBLE_MS: Millis = 0.1;
 
-/** The kind that stands for the first run of any script, if that run was expensive. */
-export const FIRST_RUN = "first-run";
-export const FIRST_RUN_MS_LEAST: Millis = 10;
+/** A command with no more work is cheap: other flows hardly notice it, so a wrong estimate does little harm. */
+export const CHEAP_MS: Millis = 1;
 
-/** A script with less work is recorded only from its second run on, because many scripts are generated for one call. */
-const RECORDED_AT_ONCE_MS: Millis = 1;
+/** The unanswered work per queue while several flows are active. A command with more work is long. */
+export const SHARED_WINDOW_MS: Millis = 10;
+
+/** The kind that stands for the first run of any script, if that run was long. */
+export const FIRST_RUN = "first-run";
 
 /** The steps that a replica runs in about a millisecond. */
 const STEPS_PER_MS = 200_000;
@@ -27,9 +30,6 @@ export const SCANS: ReadonlySet<string> = new Set(["scan", "lock-list"]);
 /** The weight of the latest run in the average. */
 const WEIGHT = 1 / 4;
 
-const KEPT_SECONDS = 10;
-/** More work than this is reported at once, and less with the next regular report. */
-const URGENT_MS: Millis = 1;
 const REPORTED_KINDS_MAX = 64;
 const REPORTED_WORK = /\bwork:(\d+):(\S+)=([\d.]+)/g;
 
@@ -46,7 +46,7 @@ export class MeasuredWork {
   /** By kind and database. */
   readonly #kinds = new Map<string, Map<number, Measurement>>();
 
-  /** The cheap scripts, each with the database in which it has last run. */
+  /** The cheap scripts and where each has last run. Only a second run is recorded, because many are generated for one call. */
   readonly #cheap = new Map<string, number>();
 
   has(db: number, kind: string): boolean {
@@ -63,7 +63,7 @@ export class MeasuredWork {
     const tookMs = steps > 0 ? steps / STEPS_PER_MS : ms;
     const found = this.#kinds.get(kind)?.get(db);
     if (found === undefined && this.#isNegligible(db, kind, { steps, ms, tookMs })) return false;
-    if (found === undefined && steps > 0 && tookMs > FIRST_RUN_MS_LEAST && kind !== FIRST_RUN)
+    if (found === undefined && steps > 0 && tookMs > SHARED_WINDOW_MS && kind !== FIRST_RUN)
       this.record(db, FIRST_RUN, steps, ms);
     const measurement = found ?? this.#add(db, kind);
     const { averageMs: oldMs, lastMs } = measurement;
@@ -73,14 +73,14 @@ export class MeasuredWork {
     measurement.averageMs = oldMs === 0 ? workMs : oldMs + WEIGHT * (workMs - oldMs);
     measurement.lastMs = ms;
     measurement.idleSeconds = 0;
-    return measurement.averageMs > Math.max(URGENT_MS, 2 * oldMs);
+    return measurement.averageMs > Math.max(CHEAP_MS, 2 * oldMs);
   }
 
   /** Call this once per second. */
   forgetOld(): void {
     for (const { db, kind, measurement } of this.#all()) {
       measurement.idleSeconds += 1;
-      if (measurement.idleSeconds <= KEPT_SECONDS) continue;
+      if (1000 * measurement.idleSeconds <= ACTIVE_MS) continue;
       const databases = this.#kinds.get(kind);
       databases?.delete(db);
       if (databases?.size === 0) this.#kinds.delete(kind);
@@ -114,8 +114,8 @@ export class MeasuredWork {
     { steps, ms, tookMs }: { readonly steps: number; readonly ms: Millis; readonly tookMs: Millis },
   ): boolean {
     if (steps === 0) return ms <= NEGLIGIBLE_MS;
-    if (this.#cheap.get(kind) === db) return tookMs <= NEGLIGIBLE_MS && ms <= RECORDED_AT_ONCE_MS;
-    if (tookMs > RECORDED_AT_ONCE_MS) return false;
+    if (this.#cheap.get(kind) === db) return tookMs <= NEGLIGIBLE_MS && ms <= CHEAP_MS;
+    if (tookMs > CHEAP_MS) return false;
     if (this.#cheap.size >= SCRIPTS_KNOWN_MAX) this.#cheap.clear();
     this.#cheap.set(kind, db);
     return true;

@@ -1,7 +1,6 @@
 /** Passes the commands of this node's clients through their tenant's RATE and the fair queue, and runs their deliveries. */
 import type { Millis } from "../../base/ids.ts";
 import { RATE_BURST_MS } from "../../base/limits.ts";
-import type { Clock, Scheduler } from "../../base/ports.ts";
 import { tenantAboveRate } from "../../commands/error-replies.ts";
 import type { Plan } from "../../commands/plan.ts";
 import type { ServerPort } from "../../commands/server-port.ts";
@@ -11,15 +10,15 @@ import { workKind } from "../../group/tenant-meter.ts";
 import { tenantOf } from "../../machine/namespace.ts";
 import { isHeavy as isHeavyOperation } from "../../machine/operations/heavy.ts";
 import { classOf } from "./classify.ts";
-import type { Overload } from "./overload.ts";
 import type { Request, Verdict } from "./request.ts";
 import { isResent } from "./request.ts";
 import type { Connection } from "../connections/connection.ts";
+import type { QueuePorts } from "./command-queue.ts";
 import { CommandQueue } from "./command-queue.ts";
 import { DeliveryQueue } from "../tenants/delivery-queue.ts";
 import { Estimates } from "./estimates.ts";
 import type { Flow } from "./flows.ts";
-import { Flows } from "./flows.ts";
+import { ACTIVE_MS, Flows } from "./flows.ts";
 import { MeasuredWork } from "./measured-work.ts";
 import type { Peers } from "../tenants/tenant-rates.ts";
 import { TenantRates } from "../tenants/tenant-rates.ts";
@@ -28,9 +27,6 @@ import { LongCommandRota } from "./long-command-rota.ts";
 /** How often the reports of the peers are read while commands arrive. */
 const READ_MS: Millis = 20;
 
-/** An older report is ignored, because its node has probably failed. */
-const REPORT_AGE_MS_MAX: Millis = 5_000;
-
 /** Administration and service discovery never wait. */
 const UNQUEUED: ReadonlySet<Plan["kind"]> = new Set([
   ...(["paxos", "nodes", "shutdown", "close", "silent"] as const),
@@ -38,13 +34,9 @@ const UNQUEUED: ReadonlySet<Plan["kind"]> = new Set([
 
 const EXCESS = { upkeep: "admit", ambiguous: "delay", work: "refuse" } as const;
 
-interface Ports {
-  readonly clock: Pick<Clock, "monotonicMs">;
-  readonly scheduler: Pick<Scheduler, "after" | "defer">;
+interface Ports extends QueuePorts {
   /** Delays the input of all connections if the process has just been paused; see `StaleInput`. */
   readonly detectPause: () => void;
-  readonly busyMs?: () => Millis;
-  readonly overload?: Pick<Overload, "isOn">;
 }
 
 export class TenantTraffic implements TenantMeter {
@@ -208,7 +200,7 @@ export class TenantTraffic implements TenantMeter {
 
   #readReports(nowMs: Millis, isForced: boolean): void {
     this.#readAtMs = nowMs;
-    const reports = this.peers.reports().filter(({ ageMs }) => ageMs < REPORT_AGE_MS_MAX);
+    const reports = this.peers.reports().filter(({ ageMs }) => ageMs < ACTIVE_MS);
     const text = reports.map((report) => report.text).join(" ");
     if (text === this.#readText && !isForced) return;
     this.#readText = text;

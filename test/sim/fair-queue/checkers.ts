@@ -1,11 +1,10 @@
 /** What the fair queue promises, checked on the commands of a finished {@link QueueRun}. */
 import {
-  NOTICE_MS,
-  PAUSE_MS_MAX,
-  RESERVED_MS,
-  SHARED_WINDOW_MS,
+  ALONE_WINDOW_MS,
+  DELAY_MS_MAX,
   VERY_LONG_MS,
 } from "../../../src/server/admission/command-queue.ts";
+import { CHEAP_MS, SHARED_WINDOW_MS } from "../../../src/server/admission/measured-work.ts";
 import { Violation } from "../checkers/checker.ts";
 import type { Load, QueueRun, Sent } from "./queue-run.ts";
 
@@ -29,7 +28,7 @@ export function checkFairness({ sent, shape }: QueueRun, busy: readonly Load[]):
 }
 
 /** A node notices within this time that it is its turn. */
-const TURN_MS = NOTICE_MS.most + 20;
+const TURN_MS = ALONE_WINDOW_MS + 20;
 
 /**
  * A node with no unanswered command starts a waiting one, unless its flow pauses after a long command for other flows. A
@@ -52,7 +51,7 @@ export function checkNoIdling({ sent, shape }: QueueRun): void {
     if (isNew) ownAnswers[node] = Math.min(answeredMs, ownAnswers[node] ?? Infinity);
     answers.set(load, ownAnswers);
     const idleMs = startedMs - Math.max(sentMs + (isNew ? TURN_MS : 0), untilMs, turnAtMs);
-    if (idleMs > REACTION_MS + (pausing.has(load.flow) ? PAUSE_MS_MAX : 0))
+    if (idleMs > REACTION_MS + (pausing.has(load.flow) ? DELAY_MS_MAX : 0))
       throw new Violation("no node idles while work waits", `node ${node}, ${idleMs} ms`);
     busyUntilMs.set(node, Math.max(untilMs, answeredMs));
   }
@@ -64,7 +63,7 @@ export function checkNoIdling({ sent, shape }: QueueRun): void {
  */
 export function checkNoStarvation({ sent, shape, nodes }: QueueRun, light: readonly Load[]): void {
   const name = "no command starves";
-  const furtherMs = shape.loads.reduce((sum, { workMs }) => sum + RESERVED_MS + workMs, 0);
+  const furtherMs = shape.loads.reduce((sum, { workMs }) => sum + CHEAP_MS + workMs, 0);
   const waitMsMax = 2 * (shape.roundTripMs + shape.nodes * (SHARED_WINDOW_MS + furtherMs));
   for (const { load, sentMs, startedMs, answeredMs, leftMs } of sent) {
     if ((startedMs === Infinity) === (leftMs === Infinity))
