@@ -188,6 +188,7 @@ export class Server {
     this.#staleInput = new StaleInput(options, {
       paused,
       patienceMs,
+      released: () => this.traffic.resume(),
       // The clients of a single node cannot have moved to another node.
       connections: () =>
         this.#isAlone() ? [] : Array.from(this.#connections.values(), ({ input }) => input),

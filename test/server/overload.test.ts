@@ -574,6 +574,15 @@ suite("server/overload", (test) => {
     assert.equal(client.replies, ["+OK", "+OK", "+PONG", "+OK"]);
   });
 
+  test("the fair queue serves a cluster node whose iterations all look like stalls", async () => {
+    const stage = new Stage({ isAlone: false });
+    stage.scriptMs = 1;
+    const clients = stage.connect(300, FIRST_TENANT_DATABASE);
+    for (const client of clients) client.send(RENEW, 1);
+    for (let round = 0; round < 60; round += 1) await stage.iterate(400);
+    assert.is(count(clients, "+OK"), clients.length);
+  });
+
   test("waiting commands run if their client closes at once, and are dropped if it gave up later", async () => {
     for (const [waitedMs, started] of [
       [0, 3],

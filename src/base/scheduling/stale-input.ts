@@ -4,7 +4,7 @@
  * During a pause, a client may time out, close its connection and continue on another node. Running its old
  * request afterwards could release a lock that the client has since acquired. After a pause, a node or an agent
  * therefore reads its sockets for three event loop iterations before it runs any command, and rejects the
- * input of connections that iteration out to be closed.
+ * input of connections that turn out to be closed.
  */
 import type { Millis } from "../ids.ts";
 import { RATE_BURST_MS } from "../limits.ts";
@@ -26,6 +26,7 @@ export class StaleInput<T extends HeldConnection> {
   readonly #patienceMs: Millis;
   readonly #connections: () => Iterable<T>;
   readonly #paused: (ms: Millis) => void;
+  readonly #released: (() => void) | undefined;
   /** The last time at which this process is known to have been running. */
   #ranMs: Millis;
   /** Counts the event loop iterations during which connections were held. */
@@ -35,6 +36,7 @@ export class StaleInput<T extends HeldConnection> {
   /** The iteration of the last accept. Clients that are still in the listen queue may have connected long ago. */
   #acceptedIteration = 0;
   #isLooking = false;
+  #isReleasing = false;
 
   constructor(
     ports: { readonly clock: Clock; readonly scheduler: Scheduler },
@@ -43,6 +45,8 @@ export class StaleInput<T extends HeldConnection> {
       readonly patienceMs: Millis;
       readonly connections: () => Iterable<T>;
       readonly paused: (ms: Millis) => void;
+      /** Starts the commands that the released connections have queued elsewhere, before they can be held again. */
+      readonly released?: () => void;
     },
   ) {
     this.#clock = ports.clock;
@@ -50,11 +54,13 @@ export class StaleInput<T extends HeldConnection> {
     this.#patienceMs = options.patienceMs;
     this.#connections = options.connections;
     this.#paused = options.paused;
+    this.#released = options.released;
     this.#ranMs = ports.clock.boottimeMs();
   }
 
   /** Detects a pause of the process. Call it before processing input, and on every tick. */
   look(): void {
+    if (this.#isReleasing) return;
     const nowMs = this.#clock.boottimeMs();
     const ranMs = this.#ranMs;
     this.#ranMs = nowMs;
@@ -95,8 +101,11 @@ export class StaleInput<T extends HeldConnection> {
     this.#scheduler.defer(() => {
       this.#iteration += 1;
       const lastIteration = this.#iteration - ITERATIONS;
-      for (const [connection, iteration] of this.#held)
-        if (iteration <= lastIteration) this.ended(connection);
+      const due = [...this.#held].filter(([, iteration]) => iteration <= lastIteration);
+      this.#isReleasing = true;
+      for (const [connection] of due) this.ended(connection);
+      if (due.length > 0) this.#released?.();
+      this.#isReleasing = false;
       this.#isLooking = this.#held.size > 0 || this.#acceptedIteration > lastIteration;
       if (this.#isLooking) this.#lookNextIteration();
     });

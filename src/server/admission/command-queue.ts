@@ -247,11 +247,12 @@ export class CommandQueue {
     this.#isDeferred = true;
     this.#ports.scheduler.defer(() => {
       this.#isDeferred = false;
-      this.#serve();
+      this.serve();
     });
   }
 
-  #serve(): void {
+  /** Starts the commands that may start now. */
+  serve(): void {
     const nowMs = this.#ports.clock.monotonicMs();
     if (nowMs - this.#idle.atMs >= IDLE_SAMPLE_MS) {
       const busyMs = this.#ports.busyMs?.() ?? 0;

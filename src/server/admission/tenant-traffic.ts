@@ -140,6 +140,11 @@ export class TenantTraffic implements TenantMeter {
     return { kind: "hold", until, isQueued: !this.#commands.takesTurns(command) };
   }
 
+  /** Call this when connections may run commands again after a pause of the process. */
+  resume(): void {
+    this.#commands.serve();
+  }
+
   /** Writes a connection's output. One message can cause thousands of writes, so those of subscribers take turns. */
   flush(connection: Connection): void {
     if (!connection.hasPushes || !this.flows.isShared) {
