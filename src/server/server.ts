@@ -169,6 +169,7 @@ export class Server {
       overload: this.intake.overload,
     });
     this.pubsub.meter = this.traffic;
+    this.intake.isShared = () => this.traffic.flows.isShared;
     this.pause = new ClientPause(options.clock, options.scheduler);
     this.#listeners = new Listeners({
       handshakesMax: this.#anonymousClientsMax,

@@ -574,6 +574,22 @@ suite("server/overload", (test) => {
     assert.equal(client.replies, ["+OK", "+OK", "+PONG", "+OK"]);
   });
 
+  test("while another tenant is active, a backlog is refused over many short iterations", async () => {
+    const { stage, clients } = busyTenant(4);
+    const [other] = stage.connect(1, FIRST_TENANT_DATABASE + 1);
+    let most = 0;
+    while (stage.nowMs < 3 * STANDING_MS) {
+      const before = count(clients, REJECTED);
+      other.send(SET, 1);
+      for (const client of clients) client.send(ACQUIRE, 50);
+      await stage.iterate(20);
+      most = Math.max(most, count(clients, REJECTED) - before);
+    }
+    assert.ok(most > 0 && most <= INTAKE_COMMANDS_MAX / 2, `${most} in one iteration`);
+    const unanswered = Math.max(...clients.map(({ sent, replies }) => sent - replies.length));
+    assert.ok(20 * (unanswered / 50) <= STANDING_MS, `${unanswered} are unanswered`);
+  });
+
   test("the fair queue serves a cluster node whose iterations all look like stalls", async () => {
     const stage = new Stage({ isAlone: false });
     stage.scriptMs = 1;

@@ -8,13 +8,20 @@
 import type { Millis } from "../../base/ids.ts";
 import type { Clock, Scheduler } from "../../base/ports.ts";
 import { AcceptBacklog } from "./accept-backlog.ts";
+import { SHARED_WINDOW_MS } from "./measured-work.ts";
 import { Overload } from "./overload.ts";
 
 /** The most commands that start per event loop iteration, or in a row from one connection. They fill one log entry. */
 export const INTAKE_COMMANDS_MAX = 4_096;
 
-/** The overdue commands per event loop iteration. A refusal costs a fraction of a replicated write. */
-const OVERDUE_COMMANDS_MAX = 4 * INTAKE_COMMANDS_MAX;
+/** The most overdue commands per event loop iteration. A refusal costs a fraction of a replicated write. */
+const OVERDUE_COMMANDS_MAX = 5 * INTAKE_COMMANDS_MAX;
+
+/**
+ * The overdue commands while other flows are active, per millisecond of the last iteration. Those flows wait for each iteration,
+ * and refusals bypass the fair queue. A fixed number would fall behind a flood if the iterations are long anyway.
+ */
+const SHARED_OVERDUE_PER_MS = 32;
 
 /** The input that all waiting connections together may buffer. Each can buffer at least one read. */
 const BUFFERED_BYTES_MAX = 64 * 1024 * 1024;
@@ -35,6 +42,8 @@ export interface IntakeClient {
 export class Intake {
   /** Returns true while the disks or other nodes are the bottleneck, so that further commands would only time out. */
   isBacklogged = (): boolean => false;
+  /** Returns true while several flows are active. */
+  isShared = (): boolean => false;
   readonly backlog: AcceptBacklog;
   readonly overload = new Overload();
   readonly #clock: Clock;
@@ -45,8 +54,9 @@ export class Intake {
   readonly #yielding = new Map<IntakeClient, Millis>();
   /** The commands admitted since the budget was last renewed. */
   #started = 0;
-  #overdue = 0;
+  #overdueLeft = 0;
   #isScheduled = false;
+  #scheduledAtMs: Millis = 0;
   /** The connection that is being served, and how many more commands it may run. */
   #current: IntakeClient | null = null;
   #left = 0;
@@ -71,8 +81,8 @@ export class Intake {
 
   /** Returns true if the client may dispatch one command. Otherwise the client waits for `resumeDispatch`. */
   admits(client: IntakeClient): boolean {
-    if (client.isNextOverdue && this.#overdue < OVERDUE_COMMANDS_MAX) {
-      this.#overdue += 1;
+    if (client.isNextOverdue && this.#overdueLeft > 0) {
+      this.#overdueLeft -= 1;
       this.#schedule();
       return true;
     }
@@ -81,7 +91,7 @@ export class Intake {
         this.#left -= 1;
         return true;
       }
-    } else if (this.#waiting.size === 0 && this.#hasBudget) {
+    } else if (this.#waiting.size === 0 && this.#hasBudget && !client.isNextOverdue) {
       this.#started += 1;
       // Renewing the budget only when half of it is used saves a task per iteration under light load.
       if (this.#started === INTAKE_COMMANDS_MAX / 2) this.#schedule();
@@ -111,6 +121,7 @@ export class Intake {
   #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
+    this.#scheduledAtMs = this.#clock.monotonicMs();
     if (this.isBacklogged()) this.#scheduler.after(POLL_MS, this.#serve);
     else this.#scheduler.defer(this.#serve);
   }
@@ -133,15 +144,19 @@ export class Intake {
   /** Renews the budget of commands for this event loop iteration, and spends it on the waiting connections. */
   #serveWaiting(): void {
     this.#started = 0;
-    this.#overdue = 0;
+    const nowMs = this.#clock.monotonicMs();
+    const iterationMs = Math.max(nowMs - this.#scheduledAtMs, 2 * SHARED_WINDOW_MS);
+    const sharedMax = this.isShared() ? SHARED_OVERDUE_PER_MS * iterationMs : Infinity;
+    this.#overdueLeft = Math.min(sharedMax, OVERDUE_COMMANDS_MAX);
+    const isOverloaded = this.overload.isOn(nowMs);
     for (const client of this.#waiting.keys()) {
       if (!this.#hasBudget) break;
-      if (!client.isReadFirst) this.#serveClient(client, INTAKE_COMMANDS_MAX);
+      if (client.isReadFirst || (isOverloaded && client.isNextOverdue)) continue;
+      this.#serveClient(client, INTAKE_COMMANDS_MAX);
     }
-    const nowMs = this.#clock.monotonicMs();
-    if (!this.overload.isOn(nowMs)) return;
+    if (!isOverloaded) return;
     for (const client of [...this.#waiting.keys()]) {
-      if (this.#overdue >= OVERDUE_COMMANDS_MAX) break;
+      if (this.#overdueLeft <= 0) break;
       client.markOverdue(nowMs);
       if (client.isNextOverdue && !client.isReadFirst) this.#serveClient(client, 0);
     }
