@@ -163,11 +163,9 @@ export class Server {
     this.#scheduler = options.scheduler;
     this.#settings = options.settings;
     this.intake = new Intake(options);
-    this.traffic = new TenantTraffic({
-      ...options,
-      detectPause: () => this.#staleInput.look(),
-      overload: this.intake.overload,
-    });
+    const detectPause = (): void => this.#staleInput.look();
+    this.traffic = new TenantTraffic({ ...options, detectPause, overload: this.intake.overload });
+    this.intake.detectPause = detectPause;
     this.pubsub.meter = this.traffic;
     this.intake.isShared = () => this.traffic.flows.isShared;
     this.pause = new ClientPause(options.clock, options.scheduler);
@@ -189,7 +187,10 @@ export class Server {
     this.#staleInput = new StaleInput(options, {
       paused,
       patienceMs,
-      released: () => this.traffic.resume(),
+      released: () => {
+        this.traffic.resume();
+        this.intake.serve();
+      },
       // The clients of a single node cannot have moved to another node.
       connections: () =>
         this.#isAlone() ? [] : Array.from(this.#connections.values(), ({ input }) => input),

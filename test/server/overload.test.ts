@@ -209,6 +209,12 @@ async function offer(stage: Stage, clients: readonly Client[], factor: number): 
   await stage.iterate(50);
 }
 
+/** Runs an iteration that begins with a tick, and is long enough to look like a pause of the process. */
+async function stall(stage: Stage): Promise<void> {
+  stage.server.flush();
+  await stage.iterate(400);
+}
+
 function count(clients: readonly Client[], reply: string): number {
   return clients.flatMap(({ replies }) => replies.filter((each) => each === reply)).length;
 }
@@ -597,6 +603,28 @@ suite("server/overload", (test) => {
     for (const client of clients) client.send(RENEW, 1);
     for (let round = 0; round < 60; round += 1) await stage.iterate(400);
     assert.is(count(clients, "+OK"), clients.length);
+  });
+
+  test("the intake serves a cluster node whose iterations all look like stalls", async () => {
+    const stage = new Stage({ isAlone: false });
+    const [client] = stage.connect(1);
+    client.send(SET, 4 * INTAKE_COMMANDS_MAX);
+    for (let round = 0; round < 60; round += 1) await stall(stage);
+    assert.is(client.replies.length, client.sent);
+  });
+
+  test("the intake drops the input of a client that has left during a pause", async () => {
+    const stage = new Stage({ isAlone: false });
+    const [client] = stage.connect(1);
+    for (let round = 0; round < 5; round += 1) await stage.iterate(1);
+    client.send(SET, 3 * INTAKE_COMMANDS_MAX);
+    stage.capacity = 0;
+    await stage.iterate(10_000);
+    const { started } = stage;
+    await stage.iterate(1);
+    client.push(null);
+    for (let round = 0; round < 10; round += 1) await stage.iterate(1);
+    assert.is(stage.started, started);
   });
 
   test("waiting commands run if their client closes at once, and are dropped if it gave up later", async () => {

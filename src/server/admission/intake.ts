@@ -44,6 +44,8 @@ export class Intake {
   isBacklogged = (): boolean => false;
   /** Returns true while several flows are active. */
   isShared = (): boolean => false;
+  /** Delays the input of all connections if the process has just been paused; see `StaleInput`. */
+  detectPause = (): void => undefined;
   readonly backlog: AcceptBacklog;
   readonly overload = new Overload();
   readonly #clock: Clock;
@@ -114,6 +116,11 @@ export class Intake {
     return sinceMs === undefined ? null : this.#clock.monotonicMs() - sinceMs;
   }
 
+  /** Gives the waiting connections a turn, unless the node is accepting connections. */
+  serve(): void {
+    if (!this.backlog.isDraining) this.#serveWaiting();
+  }
+
   get #hasBudget(): boolean {
     return this.#started < INTAKE_COMMANDS_MAX && !this.isBacklogged();
   }
@@ -136,13 +143,14 @@ export class Intake {
   }
 
   readonly #serve = (): void => {
-    if (!this.backlog.isDraining) this.#serveWaiting();
+    this.serve();
     this.#isScheduled = false;
     if (this.#waiting.size > 0 || this.#started >= INTAKE_COMMANDS_MAX / 2) this.#schedule();
   };
 
   /** Renews the budget of commands for this event loop iteration, and spends it on the waiting connections. */
   #serveWaiting(): void {
+    this.detectPause();
     this.#started = 0;
     const nowMs = this.#clock.monotonicMs();
     const iterationMs = Math.max(nowMs - this.#scheduledAtMs, 2 * SHARED_WINDOW_MS);
