@@ -229,7 +229,7 @@ export class Server {
         this.#warn(`${text}; see --output-buffer-limit`, connection.session.address);
       },
       failed: ({ session }, place, thrown) => this.#failed(session.address, place, thrown),
-      inputCame: () => this.#staleInput.look(),
+      detectPause,
       inputEnded: (connection) => {
         this.#evacuation?.clientLeft(connection);
         // A client that has given up may have continued on another node, so its delayed commands must not run.

@@ -88,7 +88,7 @@ async function withConnection(body: (stage: Stage) => Promise<void>): Promise<vo
       throw thrown;
     },
     anonymous: new AnonymousMemory(Infinity, () => undefined),
-    inputCame: () => undefined,
+    detectPause: () => undefined,
     inputEnded: () => undefined,
     wantsFlush: (of) => {
       setImmediate(() => {

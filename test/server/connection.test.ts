@@ -101,7 +101,7 @@ async function withConnection(body: (stage: Stage) => Promise<void>): Promise<vo
       throw thrown;
     },
     anonymous: new AnonymousMemory(Infinity, () => undefined),
-    inputCame: () => undefined,
+    detectPause: () => undefined,
     inputEnded: () => undefined,
     wantsFlush: (connection) => {
       setImmediate(() => {

@@ -31,6 +31,7 @@ const SET = encodeCommand(["SET", "k", "owner", "NX", "PX", "1000"]);
 const HEAVY = encodeCommand(["SET", "k", "owner", "GET"]);
 /** It is not heavy, but the fair queue starts only a few hundred at once. */
 const LARGE = encodeCommand(["SET", "k", "x".repeat(8_192)]);
+const RELEASE = encodeCommand(["DEL", "k"]);
 const PING = encodeCommand(["PING"]);
 const REJECTED = "-TRYAGAIN this node is overloaded and did not run the command; retry in a moment";
 const SHA = fakeServer().sha1("return 1");
@@ -537,7 +538,7 @@ suite("server/overload", (test) => {
     const { stage, clients } = busyTenant(2);
     stage.group.writeError = TOO_MANY_IN_FLIGHT;
     clients[0].send(RENEW, 1);
-    clients[1]?.send(encodeCommand(["DEL", "k"]), 1);
+    clients[1]?.send(RELEASE, 1);
     for (let round = 0; round < 10; round += 1) await stage.iterate(50);
     assert.is(stage.started, 0);
     stage.group.writeError = null;
@@ -625,6 +626,35 @@ suite("server/overload", (test) => {
     client.push(null);
     for (let round = 0; round < 10; round += 1) await stage.iterate(1);
     assert.is(stage.started, started);
+  });
+
+  test("a release that has waited for the router runs on a node whose iterations all look like stalls", async () => {
+    const stage = new Stage({ isAlone: false });
+    const [client] = stage.connect(1);
+    for (let round = 0; round < 5; round += 1) await stage.iterate(1);
+    stage.group.writeError = TOO_MANY_IN_FLIGHT;
+    client.send(RELEASE, 1);
+    await stage.iterate(1);
+    for (let round = 0; round < 10; round += 1) await stall(stage);
+    assert.is(stage.started, 0);
+    stage.group.writeError = null;
+    for (let round = 0; round < 10; round += 1) await stall(stage);
+    assert.equal(client.replies, ["+OK"]);
+  });
+
+  test("a release that has waited for the router is dropped if its client has left during a pause", async () => {
+    const stage = new Stage({ isAlone: false });
+    const [client] = stage.connect(1);
+    for (let round = 0; round < 5; round += 1) await stage.iterate(1);
+    stage.group.writeError = TOO_MANY_IN_FLIGHT;
+    client.send(RELEASE, 1);
+    await stage.iterate(10_000);
+    stage.group.writeError = null;
+    await stage.iterate(1);
+    client.push(null);
+    for (let round = 0; round < 10; round += 1) await stage.iterate(1);
+    assert.is(stage.started, 0);
+    assert.ok(client.writableEnded);
   });
 
   test("waiting commands run if their client closes at once, and are dropped if it gave up later", async () => {

@@ -64,7 +64,7 @@ export class Gates {
       const verdict = this.#table[index]?.(request) ?? null;
       if (verdict === null) continue;
       if (verdict.kind === "hold") {
-        this.#hold(request, verdict, index + 1);
+        this.#hold(request, verdict, index);
         return false;
       }
       request.plan = verdict;
@@ -73,17 +73,18 @@ export class Gates {
     return true;
   }
 
-  #hold(request: Request, hold: Hold, next: number): void {
+  #hold(request: Request, hold: Hold, gate: number): void {
     const { input, lifecycle } = request.connection;
-    let from = next;
+    let from = gate + 1;
     const goOn = (): void => {
+      if (lifecycle.isClosed || lifecycle.isEnding) return;
       if (this.pass(request, from)) this.#listener.start(request);
     };
     const release = input.delay(goOn, hold.isInOrder === true, hold.isQueued === true);
     request.wasHeld = true;
     hold.until((outcome) => {
-      if (lifecycle.isClosed || lifecycle.isEnding) return;
       if (outcome === "restart") from = 0;
+      else if (outcome === "retry") from = gate;
       else if (outcome !== undefined) request.plan = outcome;
       release();
     });
@@ -168,11 +169,7 @@ export class Gates {
     if (isWork && typeof this.#lookUp(request) !== "string") return null;
     const { scheduler, timings } = this.#node;
     const until: Hold["until"] = (resume) =>
-      void scheduler.after(timings.tickMs, () => {
-        const isGone = connection.lifecycle.isClosed || connection.lifecycle.isEnding;
-        if (!isGone && (this.#isFull(request) || connection.input.isReadFirst)) until(resume);
-        else resume();
-      });
+      void scheduler.after(timings.tickMs, () => resume("retry"));
     return { kind: "hold", until };
   }
 

@@ -12,8 +12,8 @@ export interface Hold {
   readonly isInOrder?: true;
   /** True for a wait for room in the fair queue. No other hold counts toward the age limit. */
   readonly isQueued?: boolean;
-  /** Must call `resume` once: without an argument for the next gate, with a refusal, or to restart at the first gate. */
-  until(resume: (outcome?: Plan | "restart") => void): void;
+  /** Must call `resume` once: without an argument for the next gate, with a refusal, to retry this gate, or to restart at the first. */
+  until(resume: (outcome?: Plan | "retry" | "restart") => void): void;
 }
 
 export class Request {

@@ -87,8 +87,8 @@ export interface InputHost<Owner> {
   dispatch(args: readonly string[], connection: Owner): void;
   /** Adjusts the total input that is buffered until clients read their replies. `bytes` may be negative. */
   inputHeld(bytes: number): void;
-  /** Called when input has arrived, before any of its commands runs. */
-  inputCame(connection: Owner, bytes: number): void;
+  /** Delays the input of all connections if the process has just been paused; see `StaleInput`. */
+  detectPause(): void;
   /** The client has closed its side. */
   inputEnded(connection: Owner): void;
 }
@@ -229,6 +229,7 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
 
   goOn(): void {
     this.pausedBy &= ~PAUSE.staleInput;
+    this.runPostponedIfDue();
     if (!this.#lifecycle.isClosed && (this.pausedBy & PAUSE.backPressure) === 0) this.#runLater();
   }
 
@@ -284,7 +285,7 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     return release;
   }
 
-  /** Like {@link holdBack}, for a gate. */
+  /** Like {@link holdBack}, for a gate. After a pause of the process, the command also waits for {@link goOn}. */
   delay(command: () => void, awaitsReplies: boolean, isQueued: boolean): Release {
     if (this.#offset > (this.#delayedThrough ?? 0)) this.#delayedSinceMs = this.#host.nowMs();
     this.#delayedThrough = null;
@@ -306,6 +307,10 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     const command = this.#postponed;
     if (command === null || (this.pausedBy & PAUSE.heldBack) !== 0) return;
     if (this.#awaitsReplies && this.#output.queue.length > 0) return;
+    if (this.#delayedThrough === null) {
+      this.#host.detectPause();
+      if (this.isReadFirst) return;
+    }
     this.pausedBy &= ~PAUSE.postponed;
     this.#postponed = null;
     // As for blocking commands, the waiting time does not count for SLOWLOG.
@@ -403,7 +408,7 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     this.chunkAtMs = this.#host.nowMs();
     // A client that is still sending a long request is not idle.
     this.#owner.session.lastCommandAtMs = this.chunkAtMs;
-    this.#host.inputCame(this.#owner, chunk.length);
+    this.#host.detectPause();
     this.#decoder.feed(chunk);
     if (this.#yieldsToInput) this.blocker?.interrupt(null);
     if ((this.pausedBy & PAUSE.backPressure) === 0) {
