@@ -100,6 +100,7 @@ export class StaleInput<T extends HeldConnection> {
   #lookNextIteration(): void {
     this.#scheduler.defer(() => {
       this.#iteration += 1;
+      this.look();
       const lastIteration = this.#iteration - ITERATIONS;
       const due = [...this.#held].filter(([, iteration]) => iteration <= lastIteration);
       this.#isReleasing = true;
