@@ -657,6 +657,24 @@ suite("server/overload", (test) => {
     assert.ok(client.writableEnded);
   });
 
+  test("a client that gives up while its backlog is being refused has no release run late", async () => {
+    const stage = new Stage();
+    const [client] = stage.connect(1, FIRST_TENANT_DATABASE);
+    const [other] = stage.connect(1, FIRST_TENANT_DATABASE + 1);
+    while (count([client], REJECTED) === 0) {
+      assert.ok(stage.nowMs < 3 * STANDING_MS);
+      other.send(SET, 1);
+      client.send(SET, 1_000);
+      client.send(RELEASE, 1);
+      await stage.iterate(20);
+    }
+    const { started } = stage;
+    client.push(null);
+    for (let round = 0; round < 100; round += 1) await stage.iterate(20);
+    assert.is(stage.started, started);
+    assert.ok(client.writableEnded);
+  });
+
   test("waiting commands run if their client closes at once, and are dropped if it gave up later", async () => {
     for (const [waitedMs, started] of [
       [0, 3],

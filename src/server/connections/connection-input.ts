@@ -368,10 +368,8 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     const isBlocked = (this.pausedBy & PAUSE.blocked) !== 0;
     this.#lifecycle.clientEnded({ isBlocked, isReadFirst: this.isReadFirst });
     if (isBlocked) return;
-    // A client that gave up on an overloaded node may have continued elsewhere, so its commands must not run late.
     const waitedMs = this.#host.intake.leave(this);
-    if (waitedMs !== null && waitedMs > this.#host.patienceMs) this.#lifecycle.end();
-    if (this.#hasGivenUpOnWindow) this.#lifecycle.end();
+    if (this.#hasGivenUp(waitedMs)) this.#lifecycle.end();
     this.#host.inputEnded(this.#owner);
     if (waitedMs !== null) this.resumeDispatch();
     // Buffered commands must run before the connection closes.
@@ -381,17 +379,20 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
   #clientReset(): void {
     // The client may have sent an unlock without waiting for the reply.
     const waitedMs = this.#host.intake.leave(this);
-    if (waitedMs !== null && waitedMs <= this.#host.patienceMs) this.resumeDispatch();
-    if ((this.pausedBy & PAUSE.heavyWindow) === 0) return;
-    if (this.#hasGivenUpOnWindow || this.window.isShrinking) return;
+    if (this.#hasGivenUp(waitedMs)) return;
+    if (waitedMs !== null) this.resumeDispatch();
+    if ((this.pausedBy & PAUSE.heavyWindow) === 0 || this.window.isShrinking) return;
     this.window.close();
     this.resumeDispatch();
   }
 
-  /** For a client that is closing: true if it has waited for so long that it may have continued on another node. */
-  get #hasGivenUpOnWindow(): boolean {
-    if ((this.pausedBy & PAUSE.heavyWindow) === 0) return false;
-    return this.#host.nowMs() - this.#windowFullSinceMs > this.#host.patienceMs;
+  /** True if a closing client has waited for so long that it may have continued on another node. Its commands must not run late. */
+  #hasGivenUp(intakeMs: Millis | null): boolean {
+    const nowMs = this.#host.nowMs();
+    const windowMs =
+      (this.pausedBy & PAUSE.heavyWindow) === 0 ? 0 : nowMs - this.#windowFullSinceMs;
+    // Overdue input gets a turn in every iteration, so the current wait says nothing about its age.
+    return this.isNextOverdue || Math.max(intakeMs ?? 0, windowMs) > this.#host.patienceMs;
   }
 
   /** Schedules the commands that were buffered behind a blocked command. */
