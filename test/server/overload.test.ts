@@ -675,6 +675,27 @@ suite("server/overload", (test) => {
     assert.ok(client.writableEnded);
   });
 
+  test("refusals do not pile up behind a reply that is stuck", async () => {
+    const { stage, clients } = busyTenant(1);
+    const [client] = clients;
+    const connection = present([...stage.server.connections()][0], "the client is connected");
+    const flood = async (perIteration: number, untilMs: number): Promise<number> => {
+      while (stage.nowMs < untilMs) {
+        client.send(SET, perIteration);
+        await stage.iterate(100);
+      }
+      return connection.pendingReplies;
+    };
+    stage.capacity = 2_000;
+    await flood(6_000, 3_000);
+    assert.ok(count(clients, REJECTED) > 0);
+    stage.capacity = 0;
+    const queued = await flood(1_000, 3_200 + 2 * STANDING_MS);
+    assert.is(await flood(1_000, 8_000), queued);
+    stage.capacity = Infinity;
+    await stage.drain(clients, 100);
+  });
+
   test("waiting commands run if their client closes at once, and are dropped if it gave up later", async () => {
     for (const [waitedMs, started] of [
       [0, 3],

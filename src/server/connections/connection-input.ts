@@ -20,14 +20,14 @@ import type { HeavyTotal } from "../admission/heavy-window.ts";
 import { HeavyWindow } from "../admission/heavy-window.ts";
 import type { Intake, IntakeClient } from "../admission/intake.ts";
 import type { OverdueInput } from "../admission/overload.ts";
-import { InputLag } from "../admission/overload.ts";
+import { InputLag, STANDING_MS } from "../admission/overload.ts";
 import type { PendingReply } from "./reply-queue.ts";
 import type { ClientSession } from "./session.ts";
 import type { Counters } from "../diagnostics/statistics.ts";
 
 /**
  * A connection's input is paused at this many commands in flight. A deeper pipeline gains nothing. Overdue input is
- * exempt, because its refusals wait in the same queue and must outpace the client.
+ * exempt while replies leave the queue, because its refusals wait in the same queue and must outpace the client.
  */
 const PIPELINE_MAX = 10_000;
 
@@ -336,7 +336,7 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     if (
       (this.window.isFull && this.#decoder.bufferedBytes >= BLOCKED_INPUT_BYTES_MAX) ||
       this.#host.intake.isWaiting(this) ||
-      (queue.length >= PIPELINE_MAX / 2 && !this.isNextOverdue) ||
+      (queue.length >= PIPELINE_MAX / 2 && !this.#mayExceedPipeline) ||
       queue.requestBytes + queue.replyBytes >= CONNECTION_INPUT_BYTES_MAX / 2 ||
       !this.#output.hasRoom(this.#socket.writableLength)
     ) {
@@ -499,6 +499,12 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     return this.#decoder.bufferedBytes >= bytesMax;
   }
 
+  /** Behind a reply that is too late for any renewal, further refusals would only use memory. */
+  get #mayExceedPipeline(): boolean {
+    const { oldestAtMs } = this.#output.queue;
+    return this.isNextOverdue && this.#host.nowMs() - oldestAtMs < 2 * STANDING_MS;
+  }
+
   #endLag(): void {
     this.#lag?.end();
     this.#lag = null;
@@ -542,7 +548,7 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     }
     const queue = this.#output.queue;
     if (
-      (queue.length < PIPELINE_MAX || this.isNextOverdue) &&
+      (queue.length < PIPELINE_MAX || this.#mayExceedPipeline) &&
       queue.requestBytes + queue.replyBytes < CONNECTION_INPUT_BYTES_MAX &&
       this.#output.hasRoom(this.#socket.writableLength)
     ) {

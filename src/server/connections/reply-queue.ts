@@ -152,6 +152,11 @@ export class ReplyQueue {
     return this.#pushes;
   }
 
+  /** When the first command in the queue was read. */
+  get oldestAtMs(): number {
+    return this.#head?.startedAtMs ?? Infinity;
+  }
+
   /** True when a reply is ready to be written. */
   get isHeadDone(): boolean {
     return this.#head !== null && this.#head.done;
