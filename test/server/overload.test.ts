@@ -696,6 +696,18 @@ suite("server/overload", (test) => {
     await stage.drain(clients, 100);
   });
 
+  test("a burst that fills the buffer is not shed while the node slowly catches up", async () => {
+    const stage = new Stage();
+    const [client] = stage.connect(1);
+    client.send(SET, INTAKE_COMMANDS_MAX + Math.ceil((1.05 * 2 ** 20) / SET.length));
+    while (stage.nowMs < 3 * STANDING_MS) {
+      await stage.iterate(20);
+      client.send(SET, INTAKE_COMMANDS_MAX - 150);
+    }
+    await stage.drain([client], 20);
+    assert.is(count([client], REJECTED), 0);
+  });
+
   test("waiting commands run if their client closes at once, and are dropped if it gave up later", async () => {
     for (const [waitedMs, started] of [
       [0, 3],

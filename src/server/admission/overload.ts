@@ -106,14 +106,15 @@ export class Overload {
 export class InputLag {
   /** True while the wait is for a pipeline barrier. That takes a round trip on an idle node too, so only a late reply counts. */
   isAtBarrier = false;
-  /** True once the connection has filled its input buffer. Later input has waited in the network for an unknown time. */
-  isThrottled = false;
   /** True if the connection may serve a holder. */
   usesLocks = false;
   readonly #overload: Overload;
   readonly #backlog: Backlog;
   /** The end of each part of the input, and the connection's total wait at its arrival. Oldest first. */
   readonly #parts: { through: number; readonly waitedMs: Millis }[] = [];
+  /** The end of the input when the buffer was last full, or 0, and the end of the commands that have started. */
+  #fullThrough = 0;
+  #offset = 0;
   /** When the last command started, the tenant's clock then, and the connection's total wait until then. */
   #startedAtMs: Millis;
   #clockMs: Millis;
@@ -130,7 +131,8 @@ export class InputLag {
   }
 
   /** Records that the input up to the offset `through` has arrived. */
-  arrived(through: number, nowMs: Millis): void {
+  arrived(through: number, isBufferFull: boolean, nowMs: Millis): void {
+    if (isBufferFull) this.#fullThrough = through;
     const last = this.#parts.at(-1);
     if (last?.through === through) return;
     this.#backlog.arrivedMs = this.#backlog.clock(nowMs);
@@ -143,6 +145,7 @@ export class InputLag {
   starts(offset: number, nowMs: Millis): boolean {
     const backlog = this.#backlog;
     backlog.commandStarts(nowMs);
+    this.#offset = offset;
     this.#waitedMs = this.#waitedBy(nowMs);
     this.#startedAtMs = nowMs;
     this.#clockMs = backlog.clock(nowMs);
@@ -155,7 +158,7 @@ export class InputLag {
   overdue(nowMs: Millis): OverdueInput | null {
     const backlog = this.#backlog;
     if (nowMs >= backlog.overloadedUntilMs) return null;
-    const totalMs = this.isThrottled ? Infinity : this.#waitedBy(nowMs);
+    const totalMs = this.#isThrottled ? Infinity : this.#waitedBy(nowMs);
     const isLate = totalMs - (this.#parts[0]?.waitedMs ?? Infinity) >= WAIT_MS_MAX;
     if (!isLate || this.#isBulkLoad(nowMs)) return null;
     this.#overload.declare(backlog, nowMs);
@@ -167,8 +170,13 @@ export class InputLag {
     this.#backlog.connections.delete(this);
   }
 
+  /** True until a full buffer has been worked off without filling again. Input may wait in the network for an unknown time. */
+  get #isThrottled(): boolean {
+    return this.#offset < this.#fullThrough;
+  }
+
   #isStanding(nowMs: Millis): boolean {
-    const sentMs = this.isThrottled ? 0 : (this.#parts[0]?.waitedMs ?? this.#waitedMs);
+    const sentMs = this.#isThrottled ? 0 : (this.#parts[0]?.waitedMs ?? this.#waitedMs);
     const ageMs = this.#waitedMs - sentMs;
     // A burst that nothing follows may take twice as long.
     const stoodMs = ageMs - Math.min(ageMs, this.#clockMs - this.#backlog.arrivedMs) / 2;
@@ -179,7 +187,7 @@ export class InputLag {
   }
 
   #isBulkLoad(nowMs: Millis): boolean {
-    return !this.usesLocks && (this.isThrottled || !this.#backlog.isCrowded(nowMs));
+    return !this.usesLocks && (this.#fullThrough > 0 || !this.#backlog.isCrowded(nowMs));
   }
 
   #waitedBy(nowMs: Millis): Millis {

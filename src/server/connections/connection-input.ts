@@ -479,8 +479,8 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
       (this.pausedBy & (PAUSE.postponed | PAUSE.fairQueue)) === PAUSE.postponed;
     if (this.#overdue !== null) this.#overdue.isShedding = true;
     this.#lag.usesLocks = this.usesLocks;
-    this.#lag.isThrottled ||= (this.pausedBy & PAUSE.backPressure) !== 0 && this.#isBufferFull;
-    this.#lag.arrived(inputBytes, this.chunkAtMs);
+    const isFull = (this.pausedBy & PAUSE.backPressure) !== 0 && this.#isBufferFull;
+    this.#lag.arrived(inputBytes, isFull, this.chunkAtMs);
   }
 
   /** False for the waits that do not depend on the load, such as a blocked command or a tenant's RATE. */
