@@ -708,6 +708,27 @@ suite("server/overload", (test) => {
     assert.is(count([client], REJECTED), 0);
   });
 
+  test("a transaction makes a bulk load subject to shedding only if it may use a lock", async () => {
+    for (const [lines, isShed] of [
+      ["MULTI; SET k nx; HSET h f v; EXEC", false],
+      ["MULTI; SET k me PX 1000 nx; EXEC", true],
+      ["MULTI; SETNX k me; EXEC", true],
+      ["MULTI; EVAL return 0; EXEC", true],
+      ["MULTI; LOCK.RENEW k me 1000; EXEC", true],
+    ] as const) {
+      const { stage, clients } = busyTenant(1);
+      const [loader] = clients;
+      for (const line of lines.split("; ")) loader.send(encodeCommand(line.split(" ")), 1);
+      await stage.drain(clients, 1);
+      while (stage.nowMs < 2 * STANDING_MS) {
+        loader.send(LARGE, 100);
+        await stage.iterate(50);
+      }
+      await stage.drain(clients, 50);
+      assert.is(count(clients, REJECTED) > 0, isShed, lines);
+    }
+  });
+
   test("waiting commands run if their client closes at once, and are dropped if it gave up later", async () => {
     for (const [waitedMs, started] of [
       [0, 3],

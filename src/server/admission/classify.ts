@@ -50,9 +50,11 @@ export function classOf(plan: Plan, session: Context): CommandClass {
   return session.lastCommand.startsWith("script|") ? "ambiguous" : "work";
 }
 
-/** False for plain data commands. Every script and transaction counts, because many lock libraries use them. */
-export function mayUseLock(plan: Plan, { lastCommand }: Context): boolean {
-  if (plan.kind === "script" || lastCommand === "exec") return true;
+/** False for plain data commands. Every script and every transaction after WATCH counts, because many lock libraries use them. */
+export function mayUseLock(plan: Plan, { lastCommand, watched, transaction }: Context): boolean {
+  if (plan.kind === "script") return true;
+  if (lastCommand === "exec")
+    return watched !== null || transaction?.commands.some(isLockOrScript) === true;
   if (plan.kind !== "operation") return plan.kind.startsWith("lock-");
   const { operation } = plan;
   return operation.kind === "set" ? operation.when === "nx" : operation.kind.startsWith("lock-");
@@ -96,6 +98,12 @@ function queuedClaim(args: readonly string[]): Claim {
   if (lookup(args)?.spec.group !== "scripting") return { keys: args.slice(1, 2), owners: [] };
   const end = 3 + Number(args[2]);
   return scriptClaim(args.slice(3, end), args.slice(end));
+}
+
+function isLockOrScript(args: readonly string[]): boolean {
+  const { name = "", group } = lookup(args)?.spec ?? {};
+  if (name === "set") return args.slice(3).some((option) => option.toLowerCase() === "nx");
+  return name === "setnx" || name.startsWith("lock.") || group === "scripting";
 }
 
 function mayReturnPermit(args: readonly string[]): boolean {
