@@ -4,8 +4,8 @@
  * The log runs commands in arrival order, so the node keeps only a few milliseconds of estimated work unanswered, and
  * further commands wait in a {@link FairQueue}. Long commands and new kinds have queues of their own, so that they
  * never delay the start of a short command. A queue cannot interrupt a long command, so while other flows are active,
- * the flow pauses after each one, and its nodes take {@link LongCommandRota} for the longest. A wrong estimate changes only the
- * order.
+ * the flow pauses after each one, and its nodes take turns for the longest ({@link LongCommandRota}). A wrong estimate
+ * changes only the order.
  */
 import type { Millis } from "../../base/ids.ts";
 import type { Clock, Scheduler } from "../../base/ports.ts";
