@@ -18,9 +18,9 @@ export const PLANTED_BUGS: ReadonlyMap<string, PlantedBug> = new Map<string, Pla
     {
       title: "a short bulk string with one particular byte cannot be encoded",
       file: "resp/encoder.ts",
-      find: "this.#header(DOLLAR, text.length);",
+      find: "this.#reserve(text.length + OVERHEAD_BYTES);",
       replace:
-        'assert(text.length > 40 || !text.includes("\\xb5"), "planted"); this.#header(DOLLAR, text.length);',
+        'assert(text.length > 40 || !text.includes("\\xb5"), "planted"); this.#reserve(text.length + OVERHEAD_BYTES);',
       failure: /internal error in the encoding of a (reply|message).*planted/,
     },
   ],
