@@ -21,7 +21,7 @@ for major in 24 26; do
     --ignore-scripts "$platform@$major"
   PATH=$PWD/.tmp/node-$major/node_modules/$platform/bin:$PATH
   [[ $(node --version) == v$major.* ]]
-  node --import tsx test/support/run.ts e2e test/support/paxlock-process server/small-heap server/accept-backlog transport/socket-options
+  node --import tsx test/support/run.ts e2e test/support/paxlock-process server/small-heap server/admission/accept-backlog transport/socket-options
   node --import tsx test/support/run.ts unit script/generated script/pinned-results
   if [[ $(digest_of) != "$digest" ]]; then
     echo "the simulator runs a seed differently under $(node --version)"
@@ -31,5 +31,5 @@ done
 
 # All other unit tests run again under the newest Node.
 mapfile -t folders < <(ls -d test/*/ | grep -vE '^test/(cluster|group|machine|paxos|replica|router|sim|tidy)/$')
-node --import tsx test/support/run.ts unit "${folders[@]}"
+node --import tsx test/support/run.ts unit "${folders[@]}" test/machine/script/
 node --import tsx test/support/run.ts e2e upgrade/old-folders upgrade/migration

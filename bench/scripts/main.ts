@@ -1,6 +1,6 @@
 /** `npm run bench:scripts`: runs the search of `search.ts`. Exits with 1 after a crash, a stall or a difference. */
 import { parseArgs } from "node:util";
-import { describe } from "../../test/script/generator/programs.ts";
+import { describe } from "../../test/machine/script/generator/programs.ts";
 import type { SearchOptions } from "./search.ts";
 import { search } from "./search.ts";
 

@@ -3,13 +3,17 @@ import { readFileSync } from "node:fs";
 import { runInNewContext } from "node:vm";
 import { Prng } from "../../src/base/prng.ts";
 import type { ScriptEngine } from "../../src/machine/script/port.ts";
-import { Choices } from "../../test/script/generator/choices.ts";
-import type { Program, ProgramMaker } from "../../test/script/generator/programs.ts";
-import { describe, programMakers, scriptProgram } from "../../test/script/generator/programs.ts";
-import type { Result } from "../../test/script/generator/run.ts";
-import { runProgram } from "../../test/script/generator/run.ts";
-import { newEngine } from "../../test/script/script-fixture.ts";
-import { OtherNode } from "../../test/script/generator/other-node.ts";
+import { Choices } from "../../test/machine/script/generator/choices.ts";
+import type { Program, ProgramMaker } from "../../test/machine/script/generator/programs.ts";
+import {
+  describe,
+  programMakers,
+  scriptProgram,
+} from "../../test/machine/script/generator/programs.ts";
+import type { Result } from "../../test/machine/script/generator/run.ts";
+import { runProgram } from "../../test/machine/script/generator/run.ts";
+import { newEngine } from "../../test/machine/script/script-fixture.ts";
+import { OtherNode } from "../../test/machine/script/generator/other-node.ts";
 
 export interface SearchOptions {
   readonly seconds: number;

@@ -5,7 +5,7 @@ import type { Operation } from "../../src/machine/operation.ts";
 import { encodeEntry } from "../../src/wire/entry-codec.ts";
 import { commandOf } from "../machine/locks/command-rig.ts";
 import { localEntry } from "../machine/machine-fixture.ts";
-import { newEngine, ScriptNode, shaOf } from "../script/script-fixture.ts";
+import { newEngine, ScriptNode, shaOf } from "../machine/script/script-fixture.ts";
 import { suite } from "../support/suite.ts";
 
 const ACQUIRE = "return redis.call('set', KEYS[1], 'alice', 'NX', 'PX', ARGV[1] * 1000)";

@@ -1,4 +1,4 @@
-/** The coarse style of durations. `cli/locks-text.test.ts` covers the fine style. */
+/** The coarse style of durations. `cli/locks/locks-text.test.ts` covers the fine style. */
 import * as assert from "uvu/assert";
 import { formatDuration } from "../../src/base/format-duration.ts";
 import { suite } from "../support/suite.ts";

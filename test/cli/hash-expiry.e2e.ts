@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import { runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
 import { withRedisServer } from "../support/redis-server.ts";
 import { suite } from "../support/suite.ts";
-import { expectExit, TTL } from "./import-setup.ts";
+import { expectExit, TTL } from "./import/import-setup.ts";
 
 const WIDE = Array.from({ length: 9_000 }, (_, index) => [index, 1]);
 

@@ -18,7 +18,7 @@ import { isWrite } from "../../src/machine/operations/table.ts";
 import { encodeReply } from "../../src/resp/encoder.ts";
 import { HASHES } from "../../src/server/hashes.ts";
 import { Rig } from "../machine/machine-fixture.ts";
-import { newEngine } from "../script/script-fixture.ts";
+import { newEngine } from "../machine/script/script-fixture.ts";
 import { suite } from "../support/suite.ts";
 import { fakeServer, fakeSession } from "./fakes.ts";
 

@@ -12,7 +12,7 @@ import { isWrite } from "../../src/machine/operations/table.ts";
 import { HASHES } from "../../src/server/hashes.ts";
 import { decodeGroupMeta, encodeGroupMeta } from "../../src/wire/state-codec.ts";
 import { Disk, Rig } from "../machine/machine-fixture.ts";
-import { newEngine } from "../script/script-fixture.ts";
+import { newEngine } from "../machine/script/script-fixture.ts";
 import type { FakeSession } from "./fakes.ts";
 import { fakeServer, fakeSession, textOf, words } from "./fakes.ts";
 

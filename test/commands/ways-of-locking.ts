@@ -3,7 +3,7 @@
  * library or from `client-scripts.ts`. The others are given as the writes that the library's script makes, in its order.
  */
 import { present } from "../../src/base/assert.ts";
-import { clientScripts, semaphore } from "../script/client-scripts.ts";
+import { clientScripts, semaphore } from "../machine/script/client-scripts.ts";
 
 /** A command line, a transaction, or a script with the rest of its EVALSHA line. */
 export type Request =

@@ -4,7 +4,7 @@
  */
 import { createHash } from "node:crypto";
 import fc from "fast-check";
-import { clientScripts } from "../script/client-scripts.ts";
+import { clientScripts } from "../machine/script/client-scripts.ts";
 import { dataCommand, value, type Keys } from "./commands.ts";
 
 /** Returns a Lua string literal, with special bytes as three-digit escapes. */

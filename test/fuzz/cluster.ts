@@ -3,7 +3,7 @@ import { assert, present } from "../../src/base/assert.ts";
 import { REDIS_VERSION } from "../../src/commands/redis/redis-version.ts";
 import { TestClient } from "../server/streams/test-client.ts";
 import { TestNode } from "../server/streams/test-node.ts";
-import { newEngine } from "../script/script-fixture.ts";
+import { newEngine } from "../machine/script/script-fixture.ts";
 import type { FrontEnd } from "../sim/real-clients/front-end.ts";
 
 export const TENANT_LOGIN = { user: "app", password: "secret" };

@@ -7,7 +7,7 @@ import { frozenMachines } from "../../src/node/load-frozen.ts";
 import { encodeEntry } from "../../src/wire/entry-codec.ts";
 import { decodeGroupMeta, decodeStateRow } from "../../src/wire/state-codec.ts";
 import { ALL_EVENTS } from "../support/events.ts";
-import { luaModule } from "../script/script-fixture.ts";
+import { luaModule } from "./script/script-fixture.ts";
 import type { Rig } from "./machine-fixture.ts";
 import { Disk } from "./machine-fixture.ts";
 

@@ -12,7 +12,7 @@ import type { Operation } from "../../src/machine/operation.ts";
 import { isWrite } from "../../src/machine/operations/table.ts";
 import { redlockDatabase } from "../../src/server/server.ts";
 import { ANY_KEYS, dataCommand } from "../differential/commands.ts";
-import { newEngine } from "../script/script-fixture.ts";
+import { newEngine } from "./script/script-fixture.ts";
 import { suite } from "../support/suite.ts";
 import { FrozenRig } from "./frozen-rig.ts";
 import { asking, askingAll, ending } from "./locks/lock-rig.ts";

@@ -4,7 +4,7 @@ import { machineCommands } from "../../src/commands/machine-commands.ts";
 import { FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { ANY_KEYS } from "../differential/commands.ts";
-import { shaOf } from "../script/script-fixture.ts";
+import { shaOf } from "./script/script-fixture.ts";
 
 /** Each `<name>` is replaced by one of its {@link WORDS}. */
 const LOCK_COMMANDS = [

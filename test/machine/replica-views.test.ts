@@ -11,7 +11,7 @@ import { isWrite } from "../../src/machine/operations/table.ts";
 import { decodeEntry, encodeEntry } from "../../src/wire/entry-codec.ts";
 import { decodeStateRow, encodeStateRow } from "../../src/wire/state-codec.ts";
 import { ANY_KEYS, dataCommand } from "../differential/commands.ts";
-import { newEngine } from "../script/script-fixture.ts";
+import { newEngine } from "./script/script-fixture.ts";
 import { suite } from "../support/suite.ts";
 import { Disk, localEntry, newMachine } from "./machine-fixture.ts";
 import { randomOperation } from "./random-commands.ts";

@@ -4,7 +4,7 @@ import { isError } from "../../src/base/reply.ts";
 import type { ScriptEngine, ScriptOutcome } from "../../src/machine/script/port.ts";
 import { warmScriptsForTenants } from "../../src/node/warm-scripts.ts";
 import { ClusterWorld } from "../replica/cluster-world.ts";
-import { newEngine } from "../script/script-fixture.ts";
+import { newEngine } from "../machine/script/script-fixture.ts";
 import { suite } from "../support/suite.ts";
 
 const engine = await newEngine();

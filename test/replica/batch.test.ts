@@ -5,7 +5,7 @@ import { errorReply } from "../../src/base/reply.ts";
 import { NO_OP } from "../../src/group/no-op.ts";
 import type { OriginSink } from "../../src/group/request.ts";
 import { Batch } from "../../src/replica/batch.ts";
-import { nameOf } from "../machine/named.ts";
+import { nameOf } from "../machine/receipts/named.ts";
 import { suite } from "../support/suite.ts";
 import { setNx } from "./world.ts";
 

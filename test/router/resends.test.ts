@@ -12,7 +12,7 @@ import type { Operation } from "../../src/machine/operation.ts";
 import { isWrite } from "../../src/machine/operations/table.ts";
 import { sendToAll } from "../../src/server/group-plans.ts";
 import { get, increment, lock, many, mset, set } from "../machine/machine-fixture.ts";
-import { nameOf, resent } from "../machine/named.ts";
+import { nameOf, resent } from "../machine/receipts/named.ts";
 import type { ClusterOptions, TestNode } from "../replica/cluster-world.ts";
 import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
 import { acquire, LockClient } from "../replica/lock-world.ts";

@@ -265,7 +265,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "if (now.length !== before.length) fenceVotes(this.#keyspace, before.length, now.length);",
     replace: "",
     scenario: {
-      file: "machine/redlock-votes.test.ts",
+      file: "machine/keyspace/redlock-votes.test.ts",
       title: "a lock stays held when two nodes",
     },
   },
@@ -295,7 +295,10 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/keyspace/vote-tally.ts",
     find: "2 * own.length < mostVotesOf(lock);",
     replace: "own.length < mostVotesOf(lock);",
-    scenario: { file: "machine/port-exclusion.test.ts", title: "never hold one lock together" },
+    scenario: {
+      file: "machine/keyspace/port-exclusion.test.ts",
+      title: "never hold one lock together",
+    },
   },
   {
     title: "an event that nobody wants takes no position",
@@ -376,7 +379,10 @@ export const MUTANTS: readonly Mutant[] = [
     file: "cluster/members/membership-policy.ts",
     find: "first.notifyRemoved(leader);",
     replace: "",
-    scenario: { file: "cluster/removals.test.ts", title: "a leader that has missed its removal" },
+    scenario: {
+      file: "cluster/members/removals.test.ts",
+      title: "a leader that has missed its removal",
+    },
   },
   {
     title: "a former leader passes on its decision that a node is lost",
@@ -1125,7 +1131,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "if (cycles.length > 0) this.#fence(cycles);",
     replace:
       "const confirmed = cycles.flatMap(({ edges }) => edges);\n    this.#abortVictims({ number: 0, startMs: 0, unanswered: new Set(), confirmed });",
-    scenario: { file: "cluster/deadlocks.test.ts", title: "edges of a node that lags" },
+    scenario: { file: "cluster/deadlocks/deadlocks.test.ts", title: "edges of a node that lags" },
   },
   {
     title: "what undoes a request overtakes it",
@@ -1168,7 +1174,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "if (this.#abortsInFlight > 0) return;",
     replace: "",
     scenario: {
-      file: "cluster/deadlocks.test.ts",
+      file: "cluster/deadlocks/deadlocks.test.ts",
       title: "no deadlock search starts while a verdict is pending",
     },
   },
@@ -1177,7 +1183,10 @@ export const MUTANTS: readonly Mutant[] = [
     file: "cluster/deadlocks/deadlocks.ts",
     find: "          else this.#backOff();\n",
     replace: "",
-    scenario: { file: "cluster/deadlocks.test.ts", title: "a node waits for the periodic search" },
+    scenario: {
+      file: "cluster/deadlocks/deadlocks.test.ts",
+      title: "a node waits for the periodic search",
+    },
   },
   {
     title: "a verdict on a cycle is carried out though somebody has looked again since",
@@ -1185,7 +1194,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "  if (look !== locks.deadlockLook) return 0;\n",
     replace: "  if (look === 0) return 0;\n",
     scenario: {
-      file: "cluster/deadlocks.test.ts",
+      file: "cluster/deadlocks/deadlocks.test.ts",
       title: "a former leader's late verdict is ignored once the new leader has searched",
     },
   },
@@ -2103,7 +2112,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/receipts/named-waits.ts",
     find: "    markUndone(keyspace, receipt);\n",
     replace: "",
-    scenario: { file: "machine/named-waits.test.ts", title: "either claimed or put back" },
+    scenario: { file: "machine/receipts/named-waits.test.ts", title: "either claimed or put back" },
   },
   {
     title: "a resend gets a grant that has ended [S9]",
@@ -2111,7 +2120,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "if (grant !== null) return grant;",
     replace: "return reply;",
     scenario: {
-      file: "machine/named-waits.test.ts",
+      file: "machine/receipts/named-waits.test.ts",
       title: "a grant that was undone or has ended",
     },
   },
@@ -2120,7 +2129,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/receipts/moved-receipts.ts",
     find: "table.put(withoutWait);",
     replace: "continue;",
-    scenario: { file: "machine/named-waits.test.ts", title: "a group keeps no record" },
+    scenario: { file: "machine/receipts/named-waits.test.ts", title: "a group keeps no record" },
   },
   {
     title: "the parts of a batch have no name [S1]",

@@ -4,7 +4,7 @@ import { DATABASES } from "../../src/base/limits.ts";
 import { isLeaseTooShort, leaseWarning } from "../../src/statistics/lease-warning.ts";
 import { commandOf } from "../machine/locks/command-rig.ts";
 import { ending, renewing, SHARED, WAIT } from "../machine/locks/lock-rig.ts";
-import { newEngine } from "../script/script-fixture.ts";
+import { newEngine } from "../machine/script/script-fixture.ts";
 import { suite } from "../support/suite.ts";
 import { rowsOf, StatisticsRig } from "./statistics-rig.ts";
 

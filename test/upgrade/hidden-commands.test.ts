@@ -20,7 +20,7 @@ import type { Operation } from "../../src/machine/operation.ts";
 import { decodeEntry, encodeEntry } from "../../src/wire/entry-codec.ts";
 import { FrozenRig } from "../machine/frozen-rig.ts";
 import { Disk, localEntry, newMachine } from "../machine/machine-fixture.ts";
-import { newEngine } from "../script/script-fixture.ts";
+import { newEngine } from "../machine/script/script-fixture.ts";
 import { suite } from "../support/suite.ts";
 import { kinds, operationOf as anyOperationOf } from "../wire/samples.ts";
 import type { Scenario } from "./hidden-commands.ts";

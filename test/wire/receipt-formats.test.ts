@@ -10,8 +10,8 @@ import type { PeerMessage } from "../../src/wire/peer-messages.ts";
 import { decodeStateRow, encodeStateRow } from "../../src/wire/state-codec.ts";
 import { increment, localEntry, mset, Rig, set } from "../machine/machine-fixture.ts";
 import { Group } from "../machine/moves/move-rig.ts";
-import { abandon, applyNamed, nameOf, resent, streamId } from "../machine/named.ts";
-import { NamedWait } from "../machine/named-wait.ts";
+import { abandon, applyNamed, nameOf, resent, streamId } from "../machine/receipts/named.ts";
+import { NamedWait } from "../machine/receipts/named-wait.ts";
 import { golden, released } from "../support/golden.ts";
 import { suite } from "../support/suite.ts";
 

@@ -1,7 +1,7 @@
 /**
  * Runs a successful call of a standard unlock script without a script host or an undo journal. Such calls are half of
  * all requests from Redis lock clients. Anything else, including a failed unlock, takes the general path.
- * `test/script/unlock-shortcut.test.ts` compares the state, replies and events with those of Lua.
+ * `test/machine/script/unlock-shortcut.test.ts` compares the state, replies and events with those of Lua.
  */
 import { hasFreeSteps } from "../access/tenant-work.ts";
 import { isTenantDatabase } from "../namespace.ts";

@@ -3,7 +3,7 @@ import { assert } from "../../../src/base/assert.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import { encodeReply } from "../../../src/resp/encoder.ts";
 import * as wire from "../../../src/wire/reply-codec.ts";
-import { newEngine, ScriptNode } from "../../script/script-fixture.ts";
+import { newEngine, ScriptNode } from "../../machine/script/script-fixture.ts";
 import { assertWellFormed } from "../replies.ts";
 import type { FuzzTarget } from "../target.ts";
 import { textOf } from "../target.ts";

@@ -8,8 +8,8 @@ import {
 } from "../../../src/base/limits.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { WRONG_TYPE } from "../../../src/machine/error-replies.ts";
-import { clientScripts } from "../../script/client-scripts.ts";
-import { newEngine } from "../../script/script-fixture.ts";
+import { clientScripts } from "../script/client-scripts.ts";
+import { newEngine } from "../script/script-fixture.ts";
 import { eventsOf, messagesOf } from "../../support/events.ts";
 import { suite } from "../../support/suite.ts";
 import { Disk } from "../machine-fixture.ts";

@@ -3,7 +3,7 @@ import type { Reply } from "../../../src/base/reply.ts";
 import { machineCommands } from "../../../src/commands/machine-commands.ts";
 import { FEATURE_LEVEL } from "../../../src/machine/feature-level.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
-import { shaOf } from "../../script/script-fixture.ts";
+import { shaOf } from "../script/script-fixture.ts";
 import { Group } from "../moves/move-rig.ts";
 import { field } from "./lock-rig.ts";
 

@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import { OK } from "../../../src/base/reply.ts";
 import { IN_DELAY } from "../../../src/machine/error-replies.ts";
 import { FEATURES } from "../../../src/machine/feature-level.ts";
-import { newEngine } from "../../script/script-fixture.ts";
+import { newEngine } from "../script/script-fixture.ts";
 import { suite } from "../../support/suite.ts";
 import { CommandRig } from "./command-rig.ts";
 import { textOf } from "./lock-rig.ts";

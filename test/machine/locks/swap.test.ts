@@ -1,7 +1,7 @@
 /** A compare-and-set by someone who knows a lock's value is no break. */
 import * as assert from "uvu/assert";
 import { FEATURES } from "../../../src/machine/feature-level.ts";
-import { newEngine } from "../../script/script-fixture.ts";
+import { newEngine } from "../script/script-fixture.ts";
 import { suite } from "../../support/suite.ts";
 import { CommandRig } from "./command-rig.ts";
 

@@ -10,7 +10,7 @@ import { HASHES } from "../../../src/server/hashes.ts";
 import { cancelWaits } from "../../../src/server/streams/stream-cancels.ts";
 import { placedWorld } from "../../cluster/placement/placed-world.ts";
 import { get } from "../../machine/machine-fixture.ts";
-import { nameOf, streamId } from "../../machine/named.ts";
+import { nameOf, streamId } from "../../machine/receipts/named.ts";
 import type { TestNode } from "../../replica/cluster-world.ts";
 import { ClusterWorld } from "../../replica/cluster-world.ts";
 import { acquire } from "../../replica/lock-world.ts";

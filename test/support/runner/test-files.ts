@@ -29,8 +29,9 @@ export interface TestFile {
   readonly tags: readonly Tag[];
 }
 
-/** True for a unit test of code that imports no Node module. */
+/** True for a unit test of code that imports no Node module. The script tests load Lua through `src/node`. */
 export function isPure({ kind, name }: TestFile): boolean {
+  if (name.startsWith(join("test", "machine", "script", sep))) return false;
   return kind === "test" && nodelessFolders.includes(name.split(sep)[1] ?? "");
 }
 

@@ -1,6 +1,6 @@
 /**
  * Recognises the scripts of lock libraries. To add a script, list it in its library's file, and put the library's own text
- * in `test/script/client-scripts.ts`, where the tests compare a program with Lua.
+ * in `test/machine/script/client-scripts.ts`, where the tests compare a program with Lua.
  */
 import { present } from "../../../base/assert.ts";
 import { SCRIPTS_KNOWN_MAX } from "../../../base/limits.ts";

@@ -35,7 +35,7 @@ export interface LibraryScript {
 /**
  * An acquire script that `--nx-wait` can queue. It must have no effect when it returns `busy`. On free keys, it must only
  * set each key to ARGV[1] for ARGV[2] milliseconds and return `granted`. Add a new one to
- * `test/server/nx-attempts.test.ts`, which checks these rules against the Lua interpreter.
+ * `test/server/locks/nx-attempts.test.ts`, which checks these rules against the Lua interpreter.
  */
 export interface NxScript {
   /** The reply on success. `key-count` marks a script that locks all of its keys, and not only the first. */

@@ -1,0 +1,117 @@
+/** What `paxlock app create` gives the application, and what it withholds from everyone else on its machine. */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { Redis } from "ioredis";
+import * as assert from "uvu/assert";
+import { ManagedProcess } from "../../support/managed-process.ts";
+import { paxlockCommand, runPaxlock, withPaxlock } from "../../support/paxlock-process.ts";
+import { freePort } from "../../support/ports.ts";
+import { RespClient } from "../../support/resp-client.ts";
+import { suite } from "../../support/suite.ts";
+import { withTemporaryDirectory } from "../../support/temporary-directory.ts";
+import { until } from "../../support/until.ts";
+
+interface Scene {
+  readonly agentPort: number;
+  /** Connects with the present content of the application's `url` file. */
+  readonly connect: () => Redis;
+  /** Runs a command as the administrator. */
+  readonly admin: (...args: readonly string[]) => ReturnType<typeof runPaxlock>;
+}
+
+async function withApplication(body: (scene: Scene) => Promise<void>): Promise<void> {
+  const password = ["--requirepass", "secret"];
+  await withTemporaryDirectory(async (cwd) =>
+    withPaxlock({ args: password }, async ({ port }) => {
+      const admin: Scene["admin"] = async (...args) =>
+        runPaxlock([...args, "--port", String(port), ...password], { cwd });
+      const agentPort = await freePort();
+      const created = await admin("app", "create", "shop", "--agent-port", String(agentPort));
+      assert.match(created.stdout, `redis://shop:PASSWORD@localhost:${agentPort}`);
+      assert.not.match(created.stderr, "no password");
+      const args = ["agent", "--config", "app-shop/agent.conf"];
+      const agent = new ManagedProcess(paxlockCommand(args, { STATE_DIRECTORY: "" }, cwd));
+      const clients: Redis[] = [];
+      const connect = (): Redis => {
+        const client = new Redis(readFileSync(join(cwd, "app-shop/url"), "utf8").trim());
+        clients.push(client);
+        return client;
+      };
+      try {
+        assert.is((await runPaxlock([...args, "--ready", "--wait", "20s"], { cwd })).stderr, "");
+        await body({ agentPort, connect, admin });
+      } finally {
+        for (const client of clients) client.disconnect();
+        await agent.end("SIGKILL");
+      }
+    }),
+  );
+}
+
+suite(
+  "cli/app",
+  (test) => {
+    test("only a client with the application's URL reaches its locks", async () => {
+      await withApplication(async ({ agentPort, connect }) => {
+        const application = connect();
+        assert.is(await application.set("job", "me", "NX"), "OK");
+        const stranger = await RespClient.connect({ port: agentPort });
+        try {
+          for (const line of ["GET job", "DEL job", "LOCK.LIST", "SUBSCRIBE a", "ACL WHOAMI"])
+            assert.match(JSON.stringify(await stranger.call(...line.split(" "))), "NOAUTH", line);
+          await stranger.call("RESET");
+          assert.match(JSON.stringify(await stranger.call("GET", "job")), "NOAUTH");
+        } finally {
+          stranger.close();
+        }
+        assert.is(await application.get("job"), "me");
+      });
+    });
+
+    test("the application cannot release its locks by clearing a cache", async () => {
+      await withApplication(async ({ connect }) => {
+        const application = connect();
+        assert.is(await application.set("job", "me", "NX"), "OK");
+        assert.is(await application.set("", "me", "NX"), "OK");
+        for (const name of ["FLUSHDB", "flushall"]) {
+          for (const attempt of [
+            async () => application.call(name),
+            async () => application.call(name, "ASYNC"),
+            async () => application.eval(`return redis.call("${name}")`, 0),
+            async () => application.eval(`return redis.pcall("${name}")`, 1, "job"),
+          ])
+            assert.match(await attempt().then(String, String), "keep caches in Redis");
+          const transaction = application.multi().call(name).exec();
+          assert.match(await transaction.then(String, String), "EXECABORT");
+        }
+        assert.is(await application.get("job"), "me");
+      });
+    });
+
+    test("an old password is not dropped until the application uses its new URL", async () => {
+      await withApplication(async ({ connect, admin }) => {
+        // An agent reports its logins once per second.
+        const untilReported = async (...indexes: readonly number[]) =>
+          until(`the agent reports the passwords ${indexes.join()}`, async () => {
+            const { stdout } = await admin("agents", "--json");
+            const used = [...stdout.matchAll(/"passwordIndex":(\d+)/g)].map(([, index]) => index);
+            return [...new Set(used)].sort().join() === indexes.join();
+          });
+        const old = connect();
+        await old.ping();
+        assert.match((await admin("password", "shop")).stdout, "with the URL in");
+        await connect().ping();
+        await untilReported(0, 1);
+        const refused = await admin("password", "shop", "--drop-old");
+        assert.match(refused.stderr, "1 agent would lose the login: shop on");
+
+        await old.quit();
+        await untilReported(1);
+        const { code, stderr } = await admin("password", "shop", "--drop-old");
+        assert.equal({ code, stderr }, { code: 0, stderr: "" });
+        assert.is(await connect().call("ACL", "WHOAMI"), "shop");
+      });
+    });
+  },
+  { timeoutMs: 120_000 },
+);
