@@ -122,7 +122,7 @@ export const ABANDON_PLAN = record({
   target: nullable(integer),
   holdMs: integer,
   tokensAbove: text,
-  /** The time for which later recoveries can keep tokens below 2^53. */
+  /** The time for which later restores and abandons can keep tokens below 2^53. */
   headroomYears: integer,
   lost: text,
   warnings: list(text),
@@ -137,7 +137,7 @@ export const ABANDON_STATUS = record({
   holdMs: integer,
   tokensAbove: text,
   lost: text,
-  /** The current step of the recovery, or its reason for waiting. */
+  /** The current step of the abandon, or its reason for waiting. */
   detail: text,
 });
 

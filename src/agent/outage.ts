@@ -18,7 +18,7 @@ const SILENT_MS: Millis = 1_000;
 const BLOCKING_MS: Millis = 400;
 
 /** A node that resumes after a pause reports its earlier readiness for a moment. */
-const RECOVERY_MS: Millis = 300;
+const STABLE_MS: Millis = 300;
 
 /** The time in which nodes with the default timings report an outage. A later report does not extend a request's wait. */
 const NOTICE_MS: Millis = 3_000;
@@ -53,7 +53,7 @@ export class Outage {
       this.isActive = !isServed && heard.some(({ isLeaderless }) => isLeaderless);
       return this.isActive;
     }
-    if (nowMs - this.#servedSinceMs >= RECOVERY_MS) this.recoveredAtMs = nowMs;
+    if (nowMs - this.#servedSinceMs >= STABLE_MS) this.recoveredAtMs = nowMs;
     else if (nowMs - this.#linkedAtMs < AGENT_PATIENCE_MS) return false;
     this.isActive = false;
     return true;

@@ -108,7 +108,7 @@ function followAbandon(cluster: ClusterClient, group: number): Promise<number> {
       throw new Unavailable(`the cluster does not report on group ${group}`);
     const { state, detail, holdMs } = progress;
     if (state !== "recovering") return holdMs;
-    // Print each detail only once, because a stuck recovery alternates between reporting its first step and its error.
+    // Print each detail only once, because a stuck abandon alternates between reporting its first step and its error.
     if (detail !== "" && !shown.includes(`${detail}\n`)) {
       print(`Recovering: ${detail}`);
       shown = `${shown.slice(-1_000)}${detail}\n`;
@@ -116,7 +116,7 @@ function followAbandon(cluster: ClusterClient, group: number): Promise<number> {
     }
     if (stall.allowsRetry()) return PENDING;
     throw new CommandFailed(
-      "the recovery is waiting, and continues by itself; paxlock status shows why",
+      "the loading of the hash slots is waiting, and continues by itself; paxlock status shows why",
       EXIT.timedOut,
     );
   }, POLLING);
@@ -146,7 +146,7 @@ function planRows(plan: PlannedAbandonment): readonly PlanRow[] {
   return [
     ["Action", `${action === "abandon" ? "abandon" : "continue to recover"} ${subject}`],
     ...(hosts.length > 0 ? [["Hosts", states.join(", ")] as const] : []),
-    ["Recovery", `${source}, into ${target === null ? "another group" : `group ${target}`}`],
+    ["Loading", `${source}, into ${target === null ? "another group" : `group ${target}`}`],
     ["Freeze", freeze],
     [
       "Tokens",

@@ -12,7 +12,7 @@ export const ABANDON_COMMAND = {
     "Use it if the hosts of a group other than 0 are lost for good, and have stopped. The group's hash slots are loaded into another group from the newest surviving replica. Recent writes may be lost, and all lock sessions end. The slots stay closed during the write freeze, and their fencing tokens jump ahead.",
     "The command shows its plan and asks for confirmation. It then waits until the slots are loaded. You can interrupt it and run it again, also with a longer --hold.",
     WHERE,
-    "Exit codes: 0 the slots are loaded, or --dry-run succeeded; 1 the command was rejected or not confirmed; 2 invalid option; 69 no reply for 30 seconds; 124 the recovery has made no progress for 30 seconds; 130 interrupted.",
+    "Exit codes: 0 the slots are loaded, or --dry-run succeeded; 1 the command was rejected or not confirmed; 2 invalid option; 69 no reply for 30 seconds; 124 the loading has made no progress for 30 seconds; 130 interrupted.",
   ],
   operands: ["GROUP"],
   options: [

@@ -88,8 +88,8 @@ export class NodeHealth {
       !this.#context.isStopping &&
       !this.#meter.hasBacklog &&
       this.#probation.isOver(timestamps.sentMs);
-    const recovery = mayLead ? "healthy" : "probation";
-    const state = this.#degradation === null ? recovery : "degraded";
+    const undegraded = mayLead ? "healthy" : "probation";
+    const state = this.#degradation === null ? undegraded : "degraded";
     return { state, ...this.#vitals, ...timestamps };
   }
 

@@ -64,7 +64,7 @@ export function nodeStatus(
   const saturation = context.saturation.current;
   const slowScript = members.length > 1 ? context.slowScript : null;
   const agents = options.agents?.()?.summary();
-  const recovery = restoreStatus(context);
+  const restore = restoreStatus(context);
   const [{ sinks }, history] = [exporter.status(), exporter.health()];
   const sinkErrors = sinks.flatMap(({ name, error }) =>
     error === null || error === "" ? [] : [{ sink: ascii(name), error: ascii(error) }],
@@ -92,7 +92,7 @@ export function nodeStatus(
     ...(context.catalog.heldLevel === 0 ? {} : { heldLevel: context.catalog.heldLevel }),
     ...(highestNodeId < NODE_ID_WARNING ? {} : { highestNodeId }),
     ...(map.origin === undefined ? {} : { isSplitOff: true }),
-    ...(recovery === null ? {} : { recovery }),
+    ...(restore === null ? {} : { recovery: restore }),
     ...(sinkErrors.length === 0 ? {} : { sinkErrors }),
     ...(history === null ? {} : { history }),
     ...(clients.ports.has("sentinel") ? { sentinelMaster: context.master.node } : {}),

@@ -8,7 +8,7 @@ import { purgeDeleted } from "./deleted-entries.ts";
 export interface FieldLease {
   /** The last group time at which the field is valid. */
   readonly deadlineMs: Millis;
-  /** The TTL when it was set. A recovery needs it to choose a write freeze [R1]. */
+  /** The TTL when it was set. A restore or abandon needs it to choose a write freeze [R1]. */
   readonly lengthMs: Millis;
 }
 

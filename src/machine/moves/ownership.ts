@@ -61,7 +61,7 @@ export interface OwnershipFacts {
    * it: leaders do not send it with their summaries.
    */
   readonly seal?: Seal;
-  /** The abandoned groups and the recovery attempt of the latest `abandon-seal`. Only a local replica knows it. */
+  /** The abandoned groups and the abandon attempt of the latest `abandon-seal`. Only a local replica knows it. */
   readonly abandoned?: { readonly round: number; readonly groups: readonly GroupId[] };
 }
 
