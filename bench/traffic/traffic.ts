@@ -5,7 +5,7 @@ import type { NodeId } from "../../src/base/ids.ts";
 import { IGNORE_REPLY } from "../../src/group/request.ts";
 import { FRAME_HEADER_BYTES } from "../../src/transport/frame.ts";
 import { decodePeerBody, encodePeerBody } from "../../src/wire/peer-codec.ts";
-import type { PeerMessage } from "../../src/wire/peer-messages.ts";
+import { batchLength, type PeerMessage } from "../../src/wire/peer-messages.ts";
 import { GrowingCluster } from "../../test/sim/placement/growing-cluster.ts";
 
 const SIZES = [3, 6, 9, 30];
@@ -26,6 +26,8 @@ const BUSIEST = "all frames, busiest node";
 
 interface Count {
   messages: number;
+  /** Like `messages`, but each forwarded request or reply of a batch counts separately. */
+  items: number;
   bytes: number;
 }
 
@@ -55,13 +57,14 @@ export function measureTraffic(options: {
     const idle = countPerSecond(cluster, IDLE_SECONDS, () => pass(cluster, IDLE_SECONDS));
     const polls = countPerSecond(cluster, 1, () => pollStatus(cluster)).get(COMMANDS);
     const rows = [...idle, [STATUS_POLLS, present(polls, "the nodes have polled")] as const].map(
-      ([kind, { messages, bytes }]): TrafficRow => {
+      ([kind, { messages, items, bytes }]): TrafficRow => {
         const senders = kind === BUSIEST ? 1 : nodes;
         return {
           nodes,
           clients: "none",
           kind,
           messages: messages / senders,
+          items: items / senders,
           bytes: bytes / senders,
         };
       },
@@ -74,7 +77,14 @@ export function measureTraffic(options: {
       for (const [kind, count] of busy) {
         const perPair = (field: keyof Count): number =>
           (count[field] - (idle.get(kind)?.[field] ?? 0)) / (nodes * PAIRS_PER_NODE_SECOND);
-        rows.push({ nodes, clients, kind, messages: perPair("messages"), bytes: perPair("bytes") });
+        rows.push({
+          nodes,
+          clients,
+          kind,
+          messages: perPair("messages"),
+          items: perPair("items"),
+          bytes: perPair("bytes"),
+        });
       }
     }
     return rows;
@@ -114,9 +124,13 @@ function countPerSecond(
   run: () => void,
 ): Map<string, Count> {
   const [kinds, senders] = [new Map<string, Count>(), new Map<NodeId, Count>()];
-  const add = <Key>(counts: Map<Key, Count>, key: Key, size: number): void => {
-    const { messages = 0, bytes = 0 } = counts.get(key) ?? {};
-    counts.set(key, { messages: messages + 1 / seconds, bytes: bytes + size / seconds });
+  const add = <Key>(counts: Map<Key, Count>, key: Key, size: number, length = 1): void => {
+    const { messages = 0, items = 0, bytes = 0 } = counts.get(key) ?? {};
+    counts.set(key, {
+      messages: messages + 1 / seconds,
+      items: items + length / seconds,
+      bytes: bytes + size / seconds,
+    });
   };
   const writer = new ByteWriter(1024);
   network.onSend = (from, body) => {
@@ -127,7 +141,7 @@ function countPerSecond(
     for (const message of messages.filter(({ kind }) => kind !== "log-end")) {
       const start = writer.length + BODY_HEADER_BYTES;
       encodePeerBody(writer, [message]);
-      add(kinds, kindOf(message), writer.length - start);
+      add(kinds, kindOf(message), writer.length - start, batchLength(message));
     }
   };
   run();

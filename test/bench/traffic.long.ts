@@ -9,12 +9,17 @@ suite(
   (test) => {
     test("six nodes report to five peers, and forward five sixths of spread requests", () => {
       const rows = measureTraffic({ short: true, progress: () => undefined });
-      const messages = (clients: string, kind: string): number =>
+      const items = (clients: string, kind: string): number =>
         rows.find((row) => row.nodes === 6 && row.clients === clients && row.kind === kind)
-          ?.messages ?? 0;
-      assert.is(Math.round(messages("none", "node reports")), 5);
-      assert.is(messages("routing", "forwarded requests"), 0);
-      assert.ok(Math.abs(messages("spread", "forwarded requests") - (4 * 5) / 6) < 0.2);
+          ?.items ?? 0;
+      assert.is(Math.round(items("none", "node reports")), 5);
+      assert.is(items("routing", "forwarded requests"), 0);
+      // A forwarded pair has two requests and two replies. The margin is three standard deviations of the choice of nodes.
+      const forwarded = items("spread", "forwarded requests");
+      assert.ok(
+        Math.abs(forwarded - (4 * 5) / 6) < 0.105,
+        `${forwarded} requests and replies per pair`,
+      );
     });
   },
   { timeoutMs: 300_000 },
