@@ -183,6 +183,28 @@ export class RequestDecoder {
     } else if (queue.length > 0 && queue.at(-1) === chunk) queue[queue.length - 1] = copyOf(chunk);
   }
 
+  /** Returns a decoder that continues independently from the same position. Don't call it while a chunk awaits {@link detach}. */
+  fork(): RequestDecoder {
+    const fork = new RequestDecoder(this.#limits, this);
+    fork.#error = this.#error;
+    fork.#chunk = this.#chunk;
+    fork.#text = this.#text;
+    fork.#at = this.#at;
+    fork.#queue = this.#queue.slice(this.#queueHead);
+    fork.#queuedBytes = this.#queuedBytes;
+    fork.#expect = this.#expect;
+    fork.#start = this.#start;
+    fork.#earlierBytes = this.#earlierBytes;
+    fork.#args = this.#args.slice();
+    fork.#filled = this.#filled;
+    fork.#count = this.#count;
+    fork.#bulkBytes = this.#bulkBytes;
+    fork.#carry = copyOf(this.#carry);
+    fork.#carried = this.#carried;
+    fork.#carryLineEnd = this.#carryLineEnd;
+    return fork;
+  }
+
   /** Drops all buffered input. */
   discard(): void {
     this.#expect = "request";

@@ -80,6 +80,31 @@ suite("resp/decoder fuzz", (test) => {
     );
   });
 
+  test("a fork returns the same commands as its decoder, from any position", () => {
+    fc.assert(
+      fc.property(nearlyRequests, cutAt, fc.nat(5), (bytes, cuts, skipped) => {
+        const ends = [...cuts.map((ratio) => Math.floor(ratio * bytes.length)), bytes.length];
+        const chunks = ends
+          .sort((a, b) => a - b)
+          .map((end, index) => Buffer.from(bytes.slice(ends[index - 1] ?? 0, end), "latin1"));
+        const original = decoder();
+        for (const chunk of chunks.splice(0, 2)) original.feed(chunk);
+        for (let count = 0; count < skipped; count += 1) original.next();
+        for (const chunk of chunks.splice(0, 2)) original.feed(chunk);
+
+        const fork = original.fork();
+        assert.is(fork.bufferedBytes, original.bufferedBytes);
+        const [ahead, behind] = [fork, original].map((one) => {
+          for (const chunk of chunks) one.feed(chunk);
+          return [drain(one), one.error, one.bufferedBytes];
+        });
+
+        assert.equal(ahead, behind);
+      }),
+      { numRuns: 500 },
+    );
+  });
+
   test("buffered bytes and returned commands account for all valid input", () => {
     fc.assert(
       fc.property(fc.array(command, { minLength: 1, maxLength: 6 }), fc.nat(), (commands, at) => {
