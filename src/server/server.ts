@@ -114,6 +114,8 @@ export class Server {
   tlsError = (error: ErrorReply): ErrorReply => error;
   /** True while this node is too degraded to deliver the messages of log entries in time. */
   isUnready = (): boolean => false;
+  /** See `NodeCore.isLogLong`. */
+  isLogLong = (): boolean => false;
   /** True while the other nodes may remove this node without its knowledge, or have removed it. */
   mayBeRemoved = (): boolean => false;
   /** True if the replica that stores the users is quarantined. */
@@ -164,7 +166,12 @@ export class Server {
     this.#settings = options.settings;
     this.intake = new Intake(options);
     const detectPause = (): void => this.#staleInput.look();
-    this.traffic = new TenantTraffic({ ...options, detectPause, overload: this.intake.overload });
+    this.traffic = new TenantTraffic({
+      ...options,
+      detectPause,
+      overload: this.intake.overload,
+      isLogLong: () => this.isLogLong(),
+    });
     this.intake.detectPause = detectPause;
     this.pubsub.meter = this.traffic;
     this.intake.isShared = () => this.traffic.flows.isShared;

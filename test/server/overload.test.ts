@@ -581,6 +581,22 @@ suite("server/overload", (test) => {
     assert.equal(client.replies, ["+OK", "+OK", "+PONG", "+OK"]);
   });
 
+  test("a lone tenant's cheap commands wait outside a long log, and a release overtakes them", async () => {
+    const stage = new Stage();
+    stage.capacity = 0;
+    stage.server.isLogLong = () => stage.started >= 1_000;
+    const [holder, ...others] = stage.connect(11, FIRST_TENANT_DATABASE);
+    for (const client of others) client.send(SET, 1_000);
+    for (let round = 0; round < 5; round += 1) await stage.iterate(10);
+    assert.ok(stage.started <= 2_000, `${stage.started} writes are in the log`);
+    holder.send(RELEASE, 1);
+    stage.capacity = 500;
+    await stage.drain([holder], 10);
+    assert.ok(count(others, "+OK") <= 2_500, `${count(others, "+OK")} writes came first`);
+    await stage.drain(others, 10);
+    assert.is(count(others, "+OK"), 10_000);
+  });
+
   test("while another tenant is active, a backlog is refused over many short iterations", async () => {
     const { stage, clients } = busyTenant(4);
     const [other] = stage.connect(1, FIRST_TENANT_DATABASE + 1);

@@ -46,6 +46,7 @@ export interface QueuePorts {
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly scheduler: Pick<Scheduler, "after" | "defer">;
   readonly busyMs?: () => Millis;
+  readonly isLogLong?: () => boolean;
   readonly overload?: Pick<Overload, "isOn">;
 }
 
@@ -128,7 +129,7 @@ export class CommandQueue {
   /** Starts a command if it need not wait. Returns `untracked` if its reply is of no interest either. */
   tryStart(command: Command, nowMs: Millis): StartedCommand | "untracked" | "wait" {
     const estimateMs = this.#estimates.of(command);
-    if (estimateMs <= NEGLIGIBLE_MS && !this.#flows.isShared && !this.#isOverloaded(nowMs)) {
+    if (estimateMs <= NEGLIGIBLE_MS && !this.#isContended && !this.#isOverloaded(nowMs)) {
       command.flow.workMs += estimateMs;
       return "untracked";
     }
@@ -158,6 +159,11 @@ export class CommandQueue {
     return this.#needsRota(command, this.#windowOf(command, this.#estimates.of(command)));
   }
 
+  /** True if the log must stay short, because other flows or the flow's own renewals would wait in it. */
+  get #isContended(): boolean {
+    return this.#flows.isShared || this.#ports.isLogLong?.() === true;
+  }
+
   #isOverloaded(nowMs: Millis): boolean {
     return this.#ports.overload?.isOn(nowMs) === true;
   }
@@ -177,7 +183,7 @@ export class CommandQueue {
     const extraMs = LATENCY_PART * idleMs;
     // In an overload, late replies show that the estimates are too low, and that renewals wait in the log.
     const scale = this.#isOverloaded(nowMs) ? Math.min(1, WAIT_MS_MAX / this.#latencyMs) : 1;
-    const sizeMs = isShared
+    const sizeMs = this.#isContended
       ? SHARED_WINDOW_MS
       : Math.max(SHARED_WINDOW_MS, scale * ALONE_WINDOW_MS);
     return isNext && window.totalMs < extraMs + sizeMs;

@@ -148,6 +148,7 @@ export class FrontEnd implements NodeFrontEnd {
     port.sha1 = (text) => (text === BATCH ? BATCH_SHA : sha1(text));
     this.#port = port;
     server.traffic.port = port;
+    server.isLogLong = () => core.isLogLong;
     const dispatcher = new Dispatcher({
       ...{ node: core, nodes: new ClientNodes(core), port, locks, lockLog: null },
       ...{ pubsub: server.pubsub, tracking: server.tracking, counters: server.counters },
