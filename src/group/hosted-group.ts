@@ -4,6 +4,7 @@ import type { GroupId, Millis, NodeId, LogIndex, WallMillis } from "../base/ids.
 import type { SnapshotView } from "../base/ports.ts";
 import type { QuotaAmounts } from "../machine/keyspace/tenant-bounds.ts";
 import type { PlaceViews } from "../machine/locks/lock-views.ts";
+import type { Operation } from "../machine/operation.ts";
 import type { Role } from "../paxos/effects.ts";
 import type { MemberChange } from "../paxos/members.ts";
 import type { LockSummary } from "../machine/locks/lock-summary.ts";
@@ -29,6 +30,8 @@ export interface HostedGroup {
   readonly places: PlaceViews;
   /** See `holdsKey`. */
   holds(db: number, key: string, owners: readonly string[]): boolean;
+  /** See `leaseExtension`. */
+  leaseExtension(db: number, key: string, owners: readonly string[]): Operation | null;
   /** True if this node has won the election. It may still be applying the entries that it recovered. */
   readonly isLeader: boolean;
   /** True if this node is the leader and has applied the entries that it recovered. */

@@ -20,6 +20,8 @@ export class GroupTime {
   #startedAtMs: Millis | null = null;
   /** Wall time minus group time. NaN until it has been measured. */
   #offsetMs: Millis = NaN;
+  /** The latest applied stamp, and when this node first observed it. */
+  #observed = { stampMs: NaN, atMs: 0 };
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -45,6 +47,17 @@ export class GroupTime {
   nowMs(): Millis {
     assert(this.#startedAtMs !== null, "only a leader stamps");
     return this.#baseMs + Math.floor(this.#clock.monotonicMs() - this.#startedAtMs);
+  }
+
+  /** Call this on each tick, with the last applied stamp and the monotonic time. */
+  observe(stampMs: Millis, atMs: Millis): void {
+    if (stampMs !== this.#observed.stampMs) this.#observed = { stampMs, atMs };
+  }
+
+  /** Estimates the group time on any replica, although the last stamp of an idle group is seconds old. Never decide safety by it. */
+  estimateMs(lastAppliedMs: Millis): Millis {
+    const { stampMs, atMs } = this.#observed;
+    return lastAppliedMs + (stampMs === lastAppliedMs ? this.#clock.monotonicMs() - atMs : 0);
   }
 
   /**

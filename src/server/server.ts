@@ -35,6 +35,7 @@ import { Connection } from "./connections/connection.ts";
 import * as errors from "./error-replies.ts";
 import { Evacuation } from "./connections/evacuation.ts";
 import { Intake } from "./admission/intake.ts";
+import type { LookAhead } from "./admission/look-ahead.ts";
 import { Listeners } from "./listeners.ts";
 import { MasterNames } from "./discovery/master-names.ts";
 import { Monitors } from "./messages/monitors.ts";
@@ -121,6 +122,8 @@ export class Server {
   /** True if the replica that stores the users is quarantined. */
   areUsersQuarantined = (): boolean => false;
   peerProtection = (): Protection => "none";
+  /** Null until the node serves. */
+  lookAhead: LookAhead | null = null;
   #lacksPassword = false;
   /** Null until the node serves. Until then, only the default user is known. */
   #users: UserWatch | null = null;
@@ -237,6 +240,7 @@ export class Server {
       },
       failed: ({ session }, place, thrown) => this.#failed(session.address, place, thrown),
       detectPause,
+      inputWaits: (connection) => this.lookAhead?.watch(connection),
       inputEnded: (connection) => {
         this.#evacuation?.clientLeft(connection);
         // A client that has given up may have continued on another node, so its delayed commands must not run.

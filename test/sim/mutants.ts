@@ -2234,4 +2234,18 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "1",
     flags: ["--agents=overload", "--reads=quorum"],
   },
+  {
+    title: "a lease ends while its renewal waits behind a pipeline",
+    file: "server/connections/connection-input.ts",
+    find: "return this.#nextCommand(this.#fork);",
+    replace: "return null;",
+    scenario: { file: "server/admission/look-ahead.test.ts", title: "keeps its lock and token" },
+  },
+  {
+    title: "a late extension lengthens the next holder's lease",
+    file: "machine/locks/lease-extension.ts",
+    find: "watched: [{ db, key, version: versionOfItem(item) }],",
+    replace: "watched: [],",
+    scenario: { file: "machine/locks/lease-extension.test.ts", title: "a late extension" },
+  },
 ];

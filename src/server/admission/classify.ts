@@ -1,4 +1,5 @@
 /** Classifies commands by whether they may renew or release a lock. No gate refuses those because of load. */
+import { isWord } from "../../commands/arguments.ts";
 import { mayBePermit } from "../../commands/data/list.ts";
 import type { Plan } from "../../commands/plan.ts";
 import type { Session } from "../../commands/session.ts";
@@ -17,6 +18,9 @@ export interface Claim {
 
 type Context = Pick<Session, "lastCommand" | "watched" | "transaction">;
 
+/** The keys and the arguments of one command that are looked up. A library that renews many locks at once holds the first. */
+export const NAMES_MAX = 32;
+
 const NUMBER = /^\d{1,15}$/;
 
 /** Redisson passes a channel to the scripts that wake waiters, some of which name no owner. */
@@ -30,6 +34,8 @@ const UPKEEP: ReadonlySet<Operation["kind"]> = new Set([
   // A client keeps a bound lock only while its checks succeed.
   "lock-check",
 ]);
+
+const OWNER_COMMANDS: ReadonlySet<string> = new Set(["lock.renew", "lock.release", "delex"]);
 
 export function classOf(plan: Plan, session: Context): CommandClass {
   const { kind } = plan;
@@ -75,6 +81,14 @@ export function claimsOf(plan: Plan, { lastCommand, watched, transaction }: Cont
   return mayRenew ? [{ keys: [operation.key], owners: [operation.value] }] : [];
 }
 
+/** Returns the claim of a command that is not planned yet, if it may renew or release a lock whose owner it names. */
+export function ownerClaimOf(name: string, args: readonly string[]): Claim | null {
+  // Permissions are checked only for the keys that a script declares.
+  if (name === "eval" || name === "evalsha") return Number(args[2]) > 0 ? queuedClaim(args) : null;
+  const namesOwner = name === "set" ? hasOption(args, "ifeq") : OWNER_COMMANDS.has(name);
+  return namesOwner ? { keys: args.slice(1, 2), owners: args.slice(2) } : null;
+}
+
 /** True if the command may release something that has no owner, such as a permit, so that no lookup can rule it out. */
 export function mayReleaseUnowned(plan: Plan, { lastCommand, transaction }: Context): boolean {
   if (plan.kind === "script") {
@@ -102,8 +116,12 @@ function queuedClaim(args: readonly string[]): Claim {
 
 function isLockOrScript(args: readonly string[]): boolean {
   const { name = "", group } = lookup(args)?.spec ?? {};
-  if (name === "set") return args.slice(3).some((option) => option.toLowerCase() === "nx");
+  if (name === "set") return hasOption(args, "nx");
   return name === "setnx" || name.startsWith("lock.") || group === "scripting";
+}
+
+function hasOption(set: readonly string[], option: string): boolean {
+  return set.slice(3).some((arg) => isWord(arg, option));
 }
 
 function mayReturnPermit(args: readonly string[]): boolean {

@@ -8,7 +8,7 @@ import { NO_GROUP } from "../../router/routes.ts";
 import { CatchUp } from "../catch-up.ts";
 import { DEGRADED, OVERLOADED } from "../error-replies.ts";
 import type { TenantTraffic } from "./tenant-traffic.ts";
-import { claimsOf, classOf, mayReleaseUnowned, mayUseLock } from "./classify.ts";
+import { claimsOf, classOf, mayReleaseUnowned, mayUseLock, NAMES_MAX } from "./classify.ts";
 import type { Hold, Request, Verdict } from "./request.ts";
 import { isResent } from "./request.ts";
 
@@ -20,9 +20,6 @@ const RECORDED_PLANS: ReadonlySet<Plan["kind"]> = new Set([
   ...SHED_PLANS,
   ...(["group", "alone", "every-group", "steps"] as const),
 ]);
-
-/** The keys and the arguments of one command that are looked up. A library that renews many locks at once holds the first. */
-const NAMES_MAX = 32;
 
 const IN_ORDER: Hold = { kind: "hold", isInOrder: true, until: (resume) => resume("restart") };
 
@@ -80,7 +77,7 @@ export class Gates {
       if (lifecycle.isClosed || lifecycle.isEnding) return;
       if (this.pass(request, from)) this.#listener.start(request);
     };
-    const release = input.delay(goOn, hold.isInOrder === true, hold.isQueued === true);
+    const release = input.delay(request.args, goOn, hold);
     request.wasHeld = true;
     hold.until((outcome) => {
       if (outcome === "restart") from = 0;

@@ -21,6 +21,7 @@ import { HeavyWindow } from "../admission/heavy-window.ts";
 import type { Intake, IntakeClient } from "../admission/intake.ts";
 import type { OverdueInput } from "../admission/overload.ts";
 import { InputLag, STANDING_MS } from "../admission/overload.ts";
+import type { Hold } from "../admission/request.ts";
 import type { PendingReply } from "./reply-queue.ts";
 import type { ClientSession } from "./session.ts";
 import type { Counters } from "../diagnostics/statistics.ts";
@@ -89,6 +90,8 @@ export interface InputHost<Owner> {
   inputHeld(bytes: number): void;
   /** Delays the input of all connections if the process has just been paused; see `StaleInput`. */
   detectPause(): void;
+  /** Commands have begun to wait for the node. */
+  inputWaits(connection: Owner): void;
   /** The client has closed its side. */
   inputEnded(connection: Owner): void;
 }
@@ -132,6 +135,12 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
   queuedBytes = 0;
   /** True once a command may have acquired a lock, so that the buffered input may contain its renewal. */
   usesLocks = false;
+  /** The command that a gate delays. */
+  delayedArgs: readonly string[] | null = null;
+  /** The input that may be buffered beyond the usual limit while it is read ahead. */
+  extraBytes = 0;
+  /** Reads the waiting input ahead of its turn. */
+  #fork: RequestDecoder | null = null;
   #running = false;
   /** Null unless commands wait for the node. */
   #lag: InputLag | null = null;
@@ -213,6 +222,26 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     return this.#delayedThrough === null ? this.#host.nowMs() - this.#delayedSinceMs : null;
   }
 
+  /** The input offset from which commands wait, or null if none does or the client has sent a blocking command. */
+  get waitingFrom(): number | null {
+    const isPaused = this.pausedBy !== 0 || this.#host.intake.isWaiting(this);
+    if (!isPaused || (this.pausedBy & PAUSE.blocked) !== 0) return null;
+    if (this.#lifecycle.isClosed || this.#lifecycle.isEnding) return null;
+    return this.#offset - (this.delayedArgs === null ? 0 : this.commandBytes);
+  }
+
+  /** Returns each buffered command once without running it, and null after the last. Call {@link stopPeeking} afterwards. */
+  peek(): string[] | null {
+    if (this.#fork === null || this.#fork.bufferedBytes > this.#decoder.bufferedBytes)
+      this.#fork = this.#decoder.fork();
+    return this.#nextCommand(this.#fork);
+  }
+
+  stopPeeking(): void {
+    this.#fork = null;
+    this.extraBytes = 0;
+  }
+
   /** The input offset at which the last decoded command ends. */
   get #offset(): number {
     return this.#owner.session.inputBytes - this.#decoder.bufferedBytes;
@@ -286,20 +315,27 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
   }
 
   /** Like {@link holdBack}, for a gate. After a pause of the process, the command also waits for {@link goOn}. */
-  delay(command: () => void, awaitsReplies: boolean, isQueued: boolean): Release {
+  delay(
+    args: readonly string[],
+    command: () => void,
+    hold: Pick<Hold, "isInOrder" | "isQueued">,
+  ): Release {
     if (this.#offset > (this.#delayedThrough ?? 0)) this.#delayedSinceMs = this.#host.nowMs();
     this.#delayedThrough = null;
-    if (isQueued) this.pausedBy |= PAUSE.fairQueue;
+    this.delayedArgs = args;
+    this.#host.inputWaits(this.#owner);
+    if (hold.isQueued === true) this.pausedBy |= PAUSE.fairQueue;
     return this.holdBack(() => {
       this.#delayedThrough = this.#owner.session.inputBytes;
+      this.delayedArgs = null;
       command();
-    }, awaitsReplies);
+    }, hold.isInOrder === true);
   }
 
   /** Forgets a command that has not started. The connection must be closing. */
   dropPostponed(): void {
     this.pausedBy &= ~PAUSE.postponed;
-    this.#postponed = null;
+    this.#postponed = this.delayedArgs = null;
   }
 
   /** Call this after replies have left the queue. */
@@ -334,7 +370,7 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     if (this.#lag !== null) this.markOverdue(this.#host.nowMs());
     const queue = this.#output.queue;
     if (
-      (this.window.isFull && this.#decoder.bufferedBytes >= BLOCKED_INPUT_BYTES_MAX) ||
+      (this.window.isFull && this.#countedBytes >= BLOCKED_INPUT_BYTES_MAX) ||
       this.#host.intake.isWaiting(this) ||
       (queue.length >= PIPELINE_MAX / 2 && !this.#mayExceedPipeline) ||
       queue.requestBytes + queue.replyBytes >= CONNECTION_INPUT_BYTES_MAX / 2 ||
@@ -411,11 +447,13 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     this.#owner.session.lastCommandAtMs = this.chunkAtMs;
     this.#host.detectPause();
     this.#decoder.feed(chunk);
+    // The chunk may be borrowed.
+    this.#fork?.feed(Buffer.from(chunk));
     if (this.#yieldsToInput) this.blocker?.interrupt(null);
     if ((this.pausedBy & PAUSE.backPressure) === 0) {
       // A delayed login would make the pipeline behind it count as `AnonymousMemory`.
       const bytesMax = this.#owner.isLoggedIn ? BLOCKED_INPUT_BYTES_MAX : ANONYMOUS_FREE_BYTES / 2;
-      const isFull = this.#decoder.bufferedBytes >= bytesMax;
+      const isFull = this.#countedBytes >= bytesMax;
       if (isFull || !this.#host.intake.postpones(this)) this.#run();
       return;
     }
@@ -446,7 +484,7 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
       // AUTH, RESET and CONFIG SET, even by another client, can change the limits for the next command.
       decoder.authenticated = this.#owner.isLoggedIn;
       const buffered = decoder.bufferedBytes;
-      const args = this.#nextCommand();
+      const args = this.#nextCommand(decoder);
       if (args === null) {
         this.#heldChunks = 0;
         break;
@@ -474,6 +512,7 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     const hasInput = this.#decoder.bufferedBytes > 0 || (this.pausedBy & PAUSE.fairQueue) !== 0;
     if (!hasInput || !this.#waitsForNode) return this.#endLag();
     const { db, inputBytes } = this.#owner.session;
+    this.#host.inputWaits(this.#owner);
     this.#lag ??= new InputLag(this.#host.intake.overload, tenantOf(db), this.chunkAtMs);
     this.#lag.isAtBarrier =
       (this.pausedBy & (PAUSE.postponed | PAUSE.fairQueue)) === PAUSE.postponed;
@@ -496,7 +535,11 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
   /** Until then the socket is read, because input that stays there can neither be timed nor rejected. */
   get #isBufferFull(): boolean {
     const bytesMax = Math.min(BLOCKED_INPUT_BYTES_MAX, this.#host.intake.bytesPerConnection);
-    return this.#decoder.bufferedBytes >= bytesMax;
+    return this.#countedBytes >= bytesMax;
+  }
+
+  get #countedBytes(): number {
+    return this.#decoder.bufferedBytes - this.extraBytes;
   }
 
   /** Behind a reply that is too late for any renewal, further refusals would only use memory. */
@@ -510,9 +553,9 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     this.#lag = null;
   }
 
-  #nextCommand(): string[] | null {
+  #nextCommand(decoder: RequestDecoder): string[] | null {
     try {
-      return this.#decoder.next();
+      return decoder.next();
     } catch (thrown) {
       this.#owner.parsingFailed(thrown);
       return null;
@@ -531,10 +574,7 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
   #mustPause(): boolean {
     if (this.#lifecycle.isClosed) return true;
     // Delay commands only up to the input limit. A client that has sent more is not waiting for a single reply.
-    if (
-      (this.pausedBy & PAUSE.staleInput) !== 0 &&
-      this.#decoder.bufferedBytes < BLOCKED_INPUT_BYTES_MAX
-    )
+    if ((this.pausedBy & PAUSE.staleInput) !== 0 && this.#countedBytes < BLOCKED_INPUT_BYTES_MAX)
       return true;
     const awaitsWindow = this.window.isFull && this.#decoder.bufferedBytes > 0;
     if (awaitsWindow && (this.pausedBy & PAUSE.heavyWindow) === 0) {
@@ -543,7 +583,7 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     }
     if (awaitsWindow || (this.pausedBy & (PAUSE.blocked | PAUSE.postponed)) !== 0) {
       // Keep reading the socket while the buffer has room, to detect a disconnect.
-      if (this.#decoder.bufferedBytes >= BLOCKED_INPUT_BYTES_MAX) this.#applyBackPressure();
+      if (this.#countedBytes >= BLOCKED_INPUT_BYTES_MAX) this.#applyBackPressure();
       return true;
     }
     const queue = this.#output.queue;

@@ -49,6 +49,7 @@ async function withConnection(body: (stage: Stage) => Promise<void>): Promise<vo
   const slowLog = new SlowLog(0, 10);
   const host: ConnectionHost = {
     paused: () => undefined,
+    inputWaits: () => undefined,
     counters: new Counters(),
     slowLog,
     intake: new Intake({ clock: STOPPED_CLOCK, scheduler: systemScheduler }),

@@ -63,6 +63,7 @@ async function withConnection(body: (stage: Stage) => Promise<void>): Promise<vo
     paused: (ms) => stage.pauses.push(ms),
     counters: new Counters(),
     slowLog,
+    inputWaits: () => undefined,
     intake: new Intake({ clock: systemClock, scheduler: systemScheduler }),
     nowMs: () => stage.nowMs ?? performance.now(),
     wallSeconds: () => 0,

@@ -10,6 +10,7 @@ import { openHistoryQueries } from "../../../src/node/history-queries.ts";
 import { ClientNodes } from "../../../src/server/discovery/client-nodes.ts";
 import { ClientRoutes } from "../../../src/server/discovery/client-routes.ts";
 import type { Connection } from "../../../src/server/connections/connection.ts";
+import { LookAhead } from "../../../src/server/admission/look-ahead.ts";
 import { Dispatcher } from "../../../src/server/dispatcher.ts";
 import { EventMessages } from "../../../src/server/messages/event-messages.ts";
 import { registerFrontEnd } from "../../../src/server/discovery/front-end.ts";
@@ -149,6 +150,7 @@ export class FrontEnd implements NodeFrontEnd {
     this.#port = port;
     server.traffic.port = port;
     server.isLogLong = () => core.isLogLong;
+    server.lookAhead = new LookAhead(core);
     const dispatcher = new Dispatcher({
       ...{ node: core, nodes: new ClientNodes(core), port, locks, lockLog: null },
       ...{ pubsub: server.pubsub, tracking: server.tracking, counters: server.counters },

@@ -1,0 +1,198 @@
+/** Holders whose commands wait behind their own pipelines, on three real nodes in virtual time. */
+// runner: slow
+import * as assert from "uvu/assert";
+import type { NodeId } from "../../../src/base/ids.ts";
+import { EXTENSION_MS_MAX } from "../../../src/machine/locks/lease-extension.ts";
+import { redlock } from "../../../src/machine/script/libraries/redlock.ts";
+import { EXTENSIONS_MAX } from "../../../src/server/admission/look-ahead.ts";
+import { NODES, SimFleet } from "../../agent/sim-fleet.ts";
+import type { AppConnection, Command, Result } from "../../sim/agents/connection.ts";
+import { suite } from "../../support/suite.ts";
+
+const LEASE_MS = 10_000;
+
+/** Redlock renews this long before its lease ends. */
+const MARGIN_MS = 500;
+
+const [, EXTEND = "", RELEASE = ""] = redlock.scripts.map(({ sources }) => sources?.[0]);
+
+const words = (line: string): Command => line.split(" ");
+const repeat = (count: number, ...lines: string[]): Command[] =>
+  Array.from({ length: count }, () => lines.map(words)).flat();
+
+/** Each takes over a second on slow disks. None writes to the group of the lock `{a}`. */
+const BACKLOGS = {
+  transactions: repeat(60, "MULTI", "INCR {b}n", "EXEC"),
+  "heavy commands": repeat(12_000, "SET {b}k v GET"),
+};
+
+/** A holder's command, and its reply if the lock is still held. */
+const UPKEEP: Readonly<Record<string, readonly [Command, Result]>> = {
+  "redlock's renewal": [["EVAL", EXTEND, "1", "{a}", "me", String(LEASE_MS)], 1],
+  "redlock's release": [["EVAL", RELEASE, "1", "{a}", "me"], 1],
+  "LOCK.RELEASE": [words("LOCK.RELEASE {a} me"), 1],
+  "SET IFEQ": [words(`SET {a} me IFEQ me PX ${LEASE_MS}`), "OK"],
+  "DELEX IFEQ": [words("DELEX {a} IFEQ me"), 1],
+};
+
+const RENEW = words(`LOCK.RENEW {a} me ${LEASE_MS}`);
+
+class Scene {
+  readonly fleet = new SimFleet("look-ahead", {
+    shape: { groups: 2, moves: false, driftPpm: 0, diskUsMost: 200, slowDiskOdds: 0 },
+    isUpgraded: true,
+  });
+  readonly admin = this.fleet.connect(1);
+  /** When the lease ends unless it is extended, and when the rival got the lock. */
+  endMs = 0;
+  takenMs = Infinity;
+
+  constructor() {
+    const { routes } = this.fleet.core(1);
+    assert.is.not(routes.groupOf(0, "{a}"), routes.groupOf(0, "{b}"));
+    for (const { disk } of this.fleet.cluster.nodes) disk.addedUs = 15_000;
+  }
+
+  get nowMs(): number {
+    return this.fleet.events.nowMs;
+  }
+
+  connect(node: NodeId, user = ""): AppConnection {
+    const login = user === "" ? null : { user, password: "pw" };
+    return this.fleet.startAgent(`agent of ${node}`, [node], login).connect();
+  }
+
+  /** Takes the lock, queues a rival and returns shortly before the lease ends. */
+  hold(holder: AppConnection, rival: AppConnection): void {
+    assert.equal(this.fleet.call(holder, `SET {a} me NX PX ${LEASE_MS}`), ["OK"]);
+    this.endMs = this.nowMs + LEASE_MS;
+    rival.send([words("LOCK.ACQUIRE {a} rival 60000 WAIT 60000")], ([grant]) => {
+      if (Array.isArray(grant)) this.takenMs = this.nowMs;
+    });
+    this.fleet.pass(LEASE_MS - MARGIN_MS);
+  }
+
+  /** Returns the replies, which must come well after the lease would have ended. */
+  run(connection: AppConnection, commands: readonly Command[]): readonly Result[] {
+    let replies: readonly Result[] = [];
+    connection.send(commands, (all) => (replies = all));
+    for (let ms = 0; replies.length === 0 && ms < 30_000; ms += 10) this.fleet.pass(10);
+    assert.ok(
+      this.nowMs > this.endMs + 300,
+      `the pipeline ended ${this.nowMs - this.endMs} ms late`,
+    );
+    return replies;
+  }
+}
+
+function held(node: NodeId = 3): { scene: Scene; holder: AppConnection } {
+  const scene = new Scene();
+  const holder = scene.connect(node);
+  scene.hold(holder, scene.fleet.connect(2));
+  return { scene, holder };
+}
+
+function assertExpiredInTime({ takenMs, endMs }: Scene): void {
+  assert.ok(takenMs < endMs + 100, `the rival got the lock ${takenMs - endMs} ms late`);
+}
+
+suite("server/admission/look-ahead", (test) => {
+  for (const [name, backlog] of Object.entries(BACKLOGS)) {
+    test(`a renewal that waits behind ${name} keeps its lock and token, on any node`, () => {
+      for (const node of NODES) {
+        const { scene, holder } = held(node);
+        const [token] = scene.fleet.call(scene.admin, "LOCK.TOKEN {a}");
+        const replies = scene.run(holder, [...backlog, RENEW, words("LOCK.TOKEN {a} OWNER me")]);
+        assert.is(replies.at(-1), token);
+        const renewedMs = scene.nowMs;
+        scene.fleet.pass(LEASE_MS + 200);
+        assert.ok(
+          Math.abs(scene.takenMs - renewedMs - LEASE_MS) < 200,
+          "the renewal set the lease",
+        );
+      }
+    });
+  }
+
+  for (const [name, [command, reply]] of Object.entries(UPKEEP)) {
+    test(`${name} finds the lock still held after its wait`, () => {
+      const { scene, holder } = held();
+      assert.equal(scene.run(holder, [...BACKLOGS.transactions, command]).at(-1), reply);
+    });
+  }
+
+  test("a renewal that its tenant's RATE delays keeps its lock", () => {
+    const scene = new Scene();
+    const setUp = ["TENANT SET shop RATE 1", "ACL SETUSER shop on >pw ~* +@all tenant=shop"];
+    for (const line of setUp) assert.equal(scene.fleet.call(scene.admin, line), ["OK"]);
+    const [holder, rival] = [scene.connect(3, "shop"), scene.connect(2, "shop")];
+    scene.hold(holder, rival);
+    const renewal = ["EVAL", EXTEND, "1", "{a}", "me", String(LEASE_MS)];
+    assert.is(scene.run(holder, [...repeat(100, "DEL {b}k"), renewal]).at(-1), 1);
+    assert.is(scene.takenMs, Infinity);
+  });
+
+  test("more holders than extensions in flight all keep their locks", () => {
+    const scene = new Scene();
+    const holder = scene.connect(3);
+    const keys = Array.from({ length: 2 * EXTENSIONS_MAX + 1 }, (_, index) => `{a}${index}`);
+    scene.fleet.call(holder, ...keys.map((key) => `SET ${key} me NX PX ${LEASE_MS}`));
+    scene.endMs = scene.nowMs + LEASE_MS;
+    scene.fleet.pass(LEASE_MS - MARGIN_MS);
+    const releases = keys.map((key) => words(`LOCK.RELEASE ${key} me`));
+    const replies = scene.run(holder, [...BACKLOGS.transactions, ...releases]);
+    assert.equal(new Set(replies.slice(-keys.length)), new Set([1]));
+  });
+
+  test("a lease is not extended for a rival, an acquisition, a read or a malformed command", () => {
+    const { scene, holder } = held();
+    scene.run(holder, [
+      ...BACKLOGS.transactions,
+      ...repeat(
+        1,
+        "LOCK.RENEW {a} other 1000",
+        "SET {a} me NX PX 1000",
+        "GET {a}",
+        "LOCK.CANCEL {a} me",
+      ),
+      ...repeat(
+        1,
+        "LOCK.RENEW {a} me",
+        "EVAL",
+        "EVAL x -1 {a} me",
+        "EVAL x 9 {a} me",
+        "EVAL x 1 {a} 1000",
+      ),
+    ]);
+    assertExpiredInTime(scene);
+  });
+
+  test("a lease is not extended for a user who may not renew it", () => {
+    const scene = new Scene();
+    scene.fleet.call(scene.admin, "ACL SETUSER other on >pw ~{b}* +@all");
+    const other = scene.connect(3, "other");
+    scene.hold(scene.connect(1), scene.fleet.connect(2));
+    scene.run(other, [...BACKLOGS.transactions, RENEW, words("EVAL x 0 {a} me")]);
+    assertExpiredInTime(scene);
+  });
+
+  test("a lease is not extended behind a blocking command", () => {
+    const { scene, holder } = held();
+    scene.run(holder, [words("BLPOP {b}list 2"), RENEW]);
+    assertExpiredInTime(scene);
+  });
+
+  test("a holder that dies during its wait keeps the lock for one extension", () => {
+    const { scene, holder } = held();
+    const { leader } = scene.fleet
+      .core(1)
+      .group(scene.fleet.core(1).routes.groupOf(0, "{a}")).summary;
+    assert.is.not(leader, 3, "a failover would extend the lease too");
+    holder.send([...repeat(600, "MULTI", "INCR {b}n", "EXEC"), RENEW], () => undefined);
+    scene.fleet.pass(300);
+    scene.fleet.inject("power-loss", 3, 60_000);
+    scene.fleet.pass(2 * EXTENSION_MS_MAX);
+    const lateMs = scene.takenMs - scene.endMs;
+    assert.ok(lateMs > MARGIN_MS && lateMs < EXTENSION_MS_MAX, `${lateMs} ms`);
+  });
+});
