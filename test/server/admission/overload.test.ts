@@ -4,27 +4,27 @@ import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
 import { setImmediate as settle } from "node:timers/promises";
 import * as assert from "uvu/assert";
-import { present } from "../../src/base/assert.ts";
-import { FIRST_TENANT_DATABASE } from "../../src/base/limits.ts";
-import type { Clock } from "../../src/base/ports.ts";
-import { OK } from "../../src/base/reply.ts";
-import { loadConfiguration } from "../../src/config/load.ts";
-import { Settings } from "../../src/config/settings.ts";
-import type { RoutedSink } from "../../src/router/lane.ts";
-import { Dispatcher } from "../../src/server/dispatcher.ts";
+import { present } from "../../../src/base/assert.ts";
+import { FIRST_TENANT_DATABASE } from "../../../src/base/limits.ts";
+import type { Clock } from "../../../src/base/ports.ts";
+import { OK } from "../../../src/base/reply.ts";
+import { loadConfiguration } from "../../../src/config/load.ts";
+import { Settings } from "../../../src/config/settings.ts";
+import type { RoutedSink } from "../../../src/router/lane.ts";
+import { Dispatcher } from "../../../src/server/dispatcher.ts";
 import {
   DEEP_PIPELINES_MAX,
   SETTLE_MS,
   STANDING_MS,
   WAIT_MS_MAX,
-} from "../../src/server/admission/overload.ts";
-import { TOO_MANY_IN_FLIGHT } from "../../src/group/error-replies.ts";
-import type { Operation } from "../../src/machine/operation.ts";
-import { INTAKE_COMMANDS_MAX } from "../../src/server/admission/intake.ts";
-import { Server } from "../../src/server/server.ts";
-import { fakeServer } from "../commands/fakes.ts";
-import { encodeCommand } from "../support/resp-client.ts";
-import { suite } from "../support/suite.ts";
+} from "../../../src/server/admission/overload.ts";
+import { TOO_MANY_IN_FLIGHT } from "../../../src/group/error-replies.ts";
+import type { Operation } from "../../../src/machine/operation.ts";
+import { INTAKE_COMMANDS_MAX } from "../../../src/server/admission/intake.ts";
+import { Server } from "../../../src/server/server.ts";
+import { fakeServer } from "../../commands/fakes.ts";
+import { encodeCommand } from "../../support/resp-client.ts";
+import { suite } from "../../support/suite.ts";
 
 const SET = encodeCommand(["SET", "k", "owner", "NX", "PX", "1000"]);
 /** Like a script, it counts in the connection's window of heavy commands. */
@@ -220,7 +220,7 @@ function count(clients: readonly Client[], reply: string): number {
   return clients.flatMap(({ replies }) => replies.filter((each) => each === reply)).length;
 }
 
-suite("server/overload", (test) => {
+suite("server/admission/overload", (test) => {
   for (const [kind, isAlone] of [
     ["a single node", true],
     ["a cluster node whose iterations look like stalls", false],
