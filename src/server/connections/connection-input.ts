@@ -21,7 +21,6 @@ import { HeavyWindow } from "../admission/heavy-window.ts";
 import type { Intake, IntakeClient } from "../admission/intake.ts";
 import type { OverdueInput } from "../admission/overload.ts";
 import { InputLag, STANDING_MS } from "../admission/overload.ts";
-import type { Hold } from "../admission/request.ts";
 import type { PendingReply } from "./reply-queue.ts";
 import type { ClientSession } from "./session.ts";
 import type { Counters } from "../diagnostics/statistics.ts";
@@ -318,7 +317,7 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
   delay(
     args: readonly string[],
     command: () => void,
-    hold: Pick<Hold, "isInOrder" | "isQueued">,
+    hold: { readonly isInOrder?: boolean; readonly isQueued?: boolean },
   ): Release {
     if (this.#offset > (this.#delayedThrough ?? 0)) this.#delayedSinceMs = this.#host.nowMs();
     this.#delayedThrough = null;
