@@ -30,8 +30,10 @@ export interface HostedGroup {
   readonly places: PlaceViews;
   /** See `holdsKey`. */
   holds(db: number, key: string, owners: readonly string[]): boolean;
-  /** See `leaseExtension`. */
-  leaseExtension(db: number, key: string, owners: readonly string[]): Operation | null;
+  /** Estimates the time until `extensionDueMs`. */
+  msUntilExtension(db: number, key: string, owners: readonly string[]): Millis | null;
+  /** See `leaseExtension`. The key must exist. */
+  leaseExtension(db: number, key: string): Operation;
   /** True if this node has won the election. It may still be applying the entries that it recovered. */
   readonly isLeader: boolean;
   /** True if this node is the leader and has applied the entries that it recovered. */

@@ -35,7 +35,7 @@ import { Connection } from "./connections/connection.ts";
 import * as errors from "./error-replies.ts";
 import { Evacuation } from "./connections/evacuation.ts";
 import { Intake } from "./admission/intake.ts";
-import type { LookAhead } from "./admission/look-ahead.ts";
+import { LookAhead } from "./admission/look-ahead.ts";
 import { Listeners } from "./listeners.ts";
 import { MasterNames } from "./discovery/master-names.ts";
 import { Monitors } from "./messages/monitors.ts";
@@ -123,7 +123,7 @@ export class Server {
   areUsersQuarantined = (): boolean => false;
   peerProtection = (): Protection => "none";
   /** Null until the node serves. */
-  lookAhead: LookAhead | null = null;
+  #lookAhead: LookAhead | null = null;
   #lacksPassword = false;
   /** Null until the node serves. Until then, only the default user is known. */
   #users: UserWatch | null = null;
@@ -240,7 +240,7 @@ export class Server {
       },
       failed: ({ session }, place, thrown) => this.#failed(session.address, place, thrown),
       detectPause,
-      inputWaits: (connection) => this.lookAhead?.watch(connection),
+      inputWaits: (connection) => this.#lookAhead?.watch(connection),
       inputEnded: (connection) => {
         this.#evacuation?.clientLeft(connection);
         // A client that has given up may have continued on another node, so its delayed commands must not run.
@@ -318,6 +318,15 @@ export class Server {
       if (!socket.destroyed && !this.#rejectIfProtected(socket)) this.#openConnection(socket, kind);
     }
     this.#scheduleSweep();
+  }
+
+  /** Protects the leases of holders whose commands wait, for the log or in a backlog. */
+  protectHolders(core: NodeCore): void {
+    this.isLogLong = () => core.isLogLong;
+    this.#lookAhead = new LookAhead(core, ({ isLoggedIn, session }) => {
+      const usesKeys = isLoggedIn && session.listener !== "sentinel" && !session.isSelectRefused;
+      return usesKeys && !this.pause.isOn && this.usersState(session.user) === "confirmed";
+    });
   }
 
   /** Makes clients receive an error instead of waiting for {@link serve}. With null, they wait again. */

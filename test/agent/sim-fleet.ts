@@ -86,6 +86,10 @@ export class SimFleet {
     return present(this.cluster.nodes[node - 1]?.core ?? null, "the node is running");
   }
 
+  frontEnd(node: NodeId): FrontEnd {
+    return present(this.#frontEnds.get(node), "the node has started");
+  }
+
   inject(fault: ChaosFault, node: NodeId, forMs: number): void {
     const [cluster, wires, frontEnds] = [this.cluster, this.wires, this.#frontEnds];
     const parts = { cluster, wires, frontEnds, agents: [], random: this.#random };

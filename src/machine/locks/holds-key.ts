@@ -1,4 +1,4 @@
-/** Recognises a holder among the arguments of a command. Only admission uses it, so it has no effect on the state. */
+/** Recognises a holder among the arguments of a command. Only admission uses it, so it may change without a feature level. */
 import { Hash } from "../keyspace/hash.ts";
 import type { Item } from "../keyspace/item.ts";
 import { SortedSet } from "../keyspace/sorted-set.ts";
@@ -20,7 +20,7 @@ export function holdsKey(item: Item, owners: readonly string[]): boolean {
   );
 }
 
-function isHolder(item: Item, name: string): boolean {
+export function isHolder(item: Item, name: string): boolean {
   const { content } = item;
   if (content === null)
     return item.value === name || lockOf(item)?.sharedHolders?.has(name) === true;
@@ -29,7 +29,7 @@ function isHolder(item: Item, name: string): boolean {
   return owners.some((owner) => content.holds?.has(owner) === true);
 }
 
-function isToken({ length }: string): boolean {
+export function isToken({ length }: string): boolean {
   return length >= TOKEN_LENGTH.least && length <= TOKEN_LENGTH.most;
 }
 

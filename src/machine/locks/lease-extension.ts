@@ -1,33 +1,38 @@
-/** Builds the write with which a node extends a lease while its holder's command waits. It only reads the state. */
+/**
+ * The write with which a node extends a lease while its holder's command waits. These functions only read the state.
+ *
+ * An extension is a quarter shorter than the lease that it replaces, so repeated extensions cannot keep a lock for ever.
+ */
 import type { Millis } from "../../base/ids.ts";
 import type { Item } from "../keyspace/item.ts";
 import { versionOfItem } from "../keyspace/key-operations.ts";
 import type { Operation } from "../operation.ts";
-import { holdsKey } from "./holds-key.ts";
-import { hasSharedHolders, isLock } from "./lock-facts.ts";
+import { isHolder } from "./holds-key.ts";
+import { hasSharedHolders, isLock, lockOf } from "./lock-facts.ts";
 
-/** Longer than a command waits when an overload begins. */
-export const EXTENSION_MS_MAX: Millis = 3_000;
+/** The longest extension outlasts the wait when an overload begins. One below the shortest would end before a second could follow. */
+export const EXTENSION_MS = { least: 100, most: 3_000 };
 
-/**
- * Returns null unless one of `owners` holds the key and its lease ends soon.
- *
- * The new lease is at most half as long as the one that it replaces, so repeated extensions add up to less than the
- * holder's own lease. The write has no effect if the key has changed, so it may come from a stale replica, late or twice.
- */
-export function leaseExtension(
-  item: Item,
-  owners: readonly string[],
-  nowMs: Millis,
-): Operation | null {
-  const { db, key, deadlineMs, writtenMs } = item;
-  const expireMs = Math.min(Math.floor((deadlineMs - writtenMs) / 2), EXTENSION_MS_MAX);
-  if (expireMs <= 0 || deadlineMs - nowMs >= expireMs) return null;
-  if (owners.length === 0 || !isLock(item) || hasSharedHolders(item)) return null;
-  if (!holdsKey(item, owners)) return null;
+/** Returns the group time from which the lease needs an extension, or null if it cannot get one for these owners. */
+export function extensionDueMs(item: Item, owners: readonly string[]): Millis | null {
+  const lengthMs = lengthOf(item);
+  if (lengthMs < EXTENSION_MS.least || !isLock(item) || hasSharedHolders(item)) return null;
+  // A renewal would claim the ticket for its owner.
+  if (lockOf(item)?.exclusiveHolder?.ticket) return null;
+  return owners.some((owner) => isHolder(item, owner)) ? item.deadlineMs - lengthMs / 2 : null;
+}
+
+/** The write has no effect if the key has changed, so it may come from a stale replica, late or twice. */
+export function leaseExtension(item: Item): Operation {
+  const { db, key } = item;
+  const expireMs = lengthOf(item);
   return {
     kind: "transaction",
     watched: [{ db, key, version: versionOfItem(item) }],
     operations: [{ kind: "expire", db, key, expireMode: "after", expireMs, condition: "gt" }],
   };
+}
+
+function lengthOf({ deadlineMs, writtenMs }: Item): Millis {
+  return Math.min(Math.floor(0.75 * (deadlineMs - writtenMs)), EXTENSION_MS.most);
 }

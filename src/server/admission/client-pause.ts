@@ -75,6 +75,10 @@ export class ClientPause implements PausePort {
     return true;
   }
 
+  get isOn(): boolean {
+    return this.#mode !== null;
+  }
+
   has(connection: Connection): boolean {
     return this.#paused.has(connection);
   }

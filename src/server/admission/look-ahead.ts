@@ -2,43 +2,65 @@
  * Keeps a lease from ending while its holder's renewal or release waits in this node.
  *
  * A command cannot overtake its own pipeline. The node therefore reads waiting input ahead of its turn, and extends the
- * lease of each lock that a command names together with its owner. A wrong guess only delays an expiry.
+ * lease of each lock that a command names together with its owner, until that command starts.
  */
 import type { Millis } from "../../base/ids.ts";
-import { hasArity, lookup } from "../../commands/table.ts";
 import type { NodeCore } from "../../core/node-core.ts";
+import type { HostedGroup } from "../../group/hosted-group.ts";
 import { tenantOf } from "../../machine/namespace.ts";
 import type { Connection } from "../connections/connection.ts";
-import { NAMES_MAX, ownerClaimOf } from "./classify.ts";
+import { ownerClaimOf } from "./classify.ts";
 
 /** Input is read ahead once it has waited from one check to the next. Redlock renews only 500 ms before a lease ends. */
 const CHECK_MS: Millis = 50;
 
-/** The most commands that one check reads. They take some milliseconds, and are more than a node can refuse meanwhile. */
-const READ_COMMANDS_MAX = 32_768;
+/** Limits the work of one check, in arguments and lookups. Reading must still outpace the refusals of a flood. */
+const CHECK_WORK_MAX = 200_000;
 
-/** Extensions bypass the fair queue, so a tenant's input is not read further while it has this many in flight. */
+/** A renewal that waits in the network cannot be read, so all connections together may buffer this much beyond their limit. */
+export const EXTRA_INPUT_BYTES = 8 * 1024 * 1024;
+
+/** The extensions that a tenant may have in flight. They bypass the fair queue. */
 export const EXTENSIONS_MAX = 256;
 
-/** A renewal that waits in the network cannot be read, so the late connections may together buffer this much more. */
-const EXTRA_INPUT_BYTES = 8 * 1024 * 1024;
+type Node = Pick<NodeCore, "routes" | "router" | "group" | "scheduler" | "clock">;
 
-type Node = Pick<NodeCore, "routes" | "router" | "group" | "scheduler">;
+/** A lock for which a command of its holder waits. */
+interface WaitingClaim {
+  readonly owners: readonly string[];
+  /** The input offset at which the command ends. */
+  readonly through: number;
+  /** When to look at the lease again. */
+  dueAtMs: Millis;
+}
+
+interface Watch {
+  /** The input that the connection had received at the last check. */
+  receivedBytes: number;
+  /** By key. */
+  readonly claims: Map<string, WaitingClaim>;
+}
 
 export class LookAhead {
   readonly #node: Node;
-  /** The connections whose commands wait, each with the input that it had received at the last check. */
-  readonly #watched = new Map<Connection, number>();
-  /** The locks whose extensions are in flight, by tenant. */
+  readonly #mayWrite: (connection: Connection) => boolean;
+  readonly #watched = new Map<Connection, Watch>();
+  /** The connections that may have buffered more than their limit. */
+  readonly #borrowers = new Set<Connection>();
+  /** The keys whose extensions are in flight, by tenant. */
   readonly #extending = new Map<number, Set<string>>();
+  #workLeft = 0;
   #isScheduled = false;
 
-  constructor(node: Node) {
+  constructor(node: Node, mayWrite: (connection: Connection) => boolean) {
     this.#node = node;
+    this.#mayWrite = mayWrite;
   }
 
+  /** Call this when a connection's commands begin to wait. */
   watch(connection: Connection): void {
-    if (!this.#watched.has(connection)) this.#watched.set(connection, 0);
+    if (!this.#watched.has(connection))
+      this.#watched.set(connection, { receivedBytes: 0, claims: new Map() });
     this.#schedule();
   }
 
@@ -50,62 +72,93 @@ export class LookAhead {
 
   #check(): void {
     this.#isScheduled = false;
-    const late: Connection[] = [];
-    for (const [connection, receivedBytes] of this.#watched) {
+    const late: [Connection, Watch][] = [];
+    for (const [connection, watch] of this.#watched) {
       const { input, session } = connection;
       const { waitingFrom } = input;
-      // An extension would abort a transaction of the client.
-      const mayExtend = connection.isLoggedIn && session.watched === null;
-      if (mayExtend && (waitingFrom ?? Infinity) < receivedBytes) late.push(connection);
-      else input.stopPeeking();
+      const isLate = (waitingFrom ?? Infinity) < watch.receivedBytes;
+      watch.receivedBytes = session.inputBytes;
+      // An extension would abort the transaction that follows a WATCH.
+      if (isLate && session.watched === null && this.#mayWrite(connection)) {
+        late.push([connection, watch]);
+        continue;
+      }
+      input.stopPeeking();
+      watch.claims.clear();
       if (waitingFrom === null) this.#watched.delete(connection);
-      else this.#watched.set(connection, session.inputBytes);
     }
-    let budget = READ_COMMANDS_MAX;
-    for (const connection of late) {
-      const { input, session } = connection;
-      if (input.usesLocks) input.extraBytes = EXTRA_INPUT_BYTES / late.length;
-      if (budget <= 0) continue;
-      budget -= this.#read(connection, budget);
+    this.#lendInput(late.flatMap(([one]) => (one.input.usesLocks ? one : [])));
+    // Charging for the claims that are kept also limits their memory.
+    this.#workLeft = late.reduce((left, [, { claims }]) => left - claims.size, CHECK_WORK_MAX);
+    for (const [connection, watch] of late) {
+      if (this.#workLeft <= 0) break;
+      this.#read(connection, watch);
       // The others go first at the next check.
       this.#watched.delete(connection);
-      this.#watched.set(connection, session.inputBytes);
+      this.#watched.set(connection, watch);
     }
+    for (const [connection, watch] of late) this.#extend(connection, watch);
     if (this.#watched.size > 0) this.#schedule();
   }
 
-  /** Returns the number of commands that it has read. */
-  #read(connection: Connection, countMax: number): number {
-    const { input, session } = connection;
-    const tenant = tenantOf(session.db);
-    const extending = this.#extending.get(tenant) ?? new Set();
-    this.#extending.set(tenant, extending);
-    let count = 0;
-    for (; count < countMax && extending.size < EXTENSIONS_MAX; count += 1) {
-      const args = (count === 0 ? input.delayedArgs : null) ?? input.peek();
-      if (args === null) break;
-      this.#extend(args, connection, extending);
+  #lendInput(connections: readonly Connection[]): void {
+    let freeBytes = EXTRA_INPUT_BYTES;
+    for (const borrower of this.#borrowers) {
+      freeBytes -= borrower.input.excessBytes;
+      if (borrower.input.excessBytes === 0) this.#borrowers.delete(borrower);
     }
-    return count;
+    for (const connection of connections) {
+      const { input } = connection;
+      input.extraBytes = Math.max(0, input.excessBytes + freeBytes / connections.length);
+      this.#borrowers.add(connection);
+    }
   }
 
-  #extend(args: readonly string[], { session }: Connection, extending: Set<string>): void {
-    const spec = lookup(args)?.spec;
-    if (spec === undefined || !hasArity(spec, args.length)) return;
-    const claim = ownerClaimOf(spec.name, args);
-    if (claim === null) return;
-    const { routes, router } = this.#node;
-    const { db, access } = session;
-    const owners = claim.owners.slice(0, NAMES_MAX);
-    for (const key of claim.keys.slice(0, NAMES_MAX)) {
-      const group = routes.groupOfKeys(db, [key]);
-      const hosted = routes.knows(group) ? this.#node.group(group).hosted : null;
-      const extension = hosted?.leaseExtension(db, key, owners) ?? null;
-      if (extension === null) continue;
-      const name = `${db} ${key}`;
-      if (extending.has(name) || access?.denial(spec, args)) continue;
-      extending.add(name);
-      router.send(group, extension, "write", { resolve: () => void extending.delete(name) });
+  #read(connection: Connection, { claims }: Watch): void {
+    const { input, session } = connection;
+    let through = (input.waitingFrom ?? 0) + 1;
+    for (let args = input.delayedArgs; this.#workLeft > 0; args = null) {
+      if (args === null) {
+        args = input.peek();
+        through = input.peekedThrough;
+      }
+      if (args === null) return;
+      const { keys = [], owners = [] } = ownerClaimOf(args, session) ?? {};
+      this.#workLeft -= args.length + keys.length * owners.length;
+      for (const key of keys) {
+        const dueAtMs = this.#dueAtMs(session.db, key, owners);
+        if (dueAtMs !== null && through > (claims.get(key)?.through ?? 0))
+          claims.set(key, { owners, through, dueAtMs });
+      }
     }
+  }
+
+  #extend({ input, session: { db } }: Connection, { claims }: Watch): void {
+    const nowMs = this.#node.clock.monotonicMs();
+    const startedThrough = input.waitingFrom ?? Infinity;
+    const extending = this.#extending.get(tenantOf(db)) ?? new Set();
+    this.#extending.set(tenantOf(db), extending);
+    for (const [key, claim] of claims) {
+      if (claim.through <= startedThrough) claims.delete(key);
+      else if (claim.dueAtMs <= nowMs && extending.size < EXTENSIONS_MAX && !extending.has(key)) {
+        claim.dueAtMs = this.#dueAtMs(db, key, claim.owners) ?? Infinity;
+        const replica = claim.dueAtMs <= nowMs ? this.#replicaOf(db, key) : null;
+        if (replica === null) continue;
+        extending.add(key);
+        const resolve = (): void => void extending.delete(key);
+        this.#node.router.send(replica.id, replica.leaseExtension(db, key), "write", { resolve });
+      }
+    }
+  }
+
+  #dueAtMs(db: number, key: string, owners: readonly string[]): Millis | null {
+    const inMs = this.#replicaOf(db, key)?.msUntilExtension(db, key, owners) ?? null;
+    return inMs === null ? null : this.#node.clock.monotonicMs() + inMs;
+  }
+
+  #replicaOf(db: number, key: string): HostedGroup | null {
+    const { routes } = this.#node;
+    const group = routes.groupOfKeys(db, [key]);
+    return routes.knows(group) ? this.#node.group(group).hosted : null;
   }
 }

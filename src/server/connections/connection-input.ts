@@ -236,6 +236,16 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     return this.#nextCommand(this.#fork);
   }
 
+  /** The input offset at which the last command from {@link peek} ends. */
+  get peekedThrough(): number {
+    return this.#owner.session.inputBytes - (this.#fork ?? this.#decoder).bufferedBytes;
+  }
+
+  /** The buffered input beyond the usual limit. */
+  get excessBytes(): number {
+    return Math.max(0, this.#decoder.bufferedBytes - BLOCKED_INPUT_BYTES_MAX);
+  }
+
   stopPeeking(): void {
     this.#fork = null;
     this.extraBytes = 0;

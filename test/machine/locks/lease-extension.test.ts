@@ -1,7 +1,7 @@
 /** The write with which a node extends a lease while its holder's command waits. */
 import * as assert from "uvu/assert";
 import { present } from "../../../src/base/assert.ts";
-import { EXTENSION_MS_MAX } from "../../../src/machine/locks/lease-extension.ts";
+import { EXTENSION_MS } from "../../../src/machine/locks/lease-extension.ts";
 import { suite } from "../../support/suite.ts";
 import { Rig } from "../machine-fixture.ts";
 import { commandOf } from "./command-rig.ts";
@@ -14,8 +14,11 @@ function stage(lines: string) {
     rig.nowMs += ms;
     rig.apply();
   };
-  const extension = (owner = "me") =>
-    rig.machine.inspect.leaseExtension(0, "k", [owner], rig.machine.nowMs);
+  const extension = (owner = "me") => {
+    const { inspect, nowMs } = rig.machine;
+    const dueMs = inspect.extensionDueMs(0, "k", [owner]) ?? Infinity;
+    return dueMs < nowMs ? inspect.leaseExtension(0, "k") : null;
+  };
   return { rig, run, pass, extension };
 }
 
@@ -23,12 +26,12 @@ suite("machine/locks/lease-extension", (test) => {
   for (const lines of ["set k me nx px 10000", "hincrby k me 1; pexpire k 10000"]) {
     test(`only the owner's lease is extended, and only near its end: ${lines}`, () => {
       const { rig, run, pass, extension } = stage(lines);
-      pass(10_000 - EXTENSION_MS_MAX);
+      pass(10_000 - EXTENSION_MS.most);
       assert.is(extension(), null);
-      pass(EXTENSION_MS_MAX - 500);
+      pass(EXTENSION_MS.most - 500);
       assert.is(extension("other"), null);
       rig.apply(present(extension(), "the lease ends soon"));
-      assert.is(run("pttl k"), EXTENSION_MS_MAX);
+      assert.is(run("pttl k"), EXTENSION_MS.most);
     });
   }
 
@@ -40,7 +43,13 @@ suite("machine/locks/lease-extension", (test) => {
     }
   });
 
-  test("repeated extensions add less than the lease, and less than two of the longest", () => {
+  test("an owner whose name contains the holder's is not the holder", () => {
+    const { pass, extension } = stage("set k worker-on-some-host:1 nx px 1000");
+    pass(900);
+    assert.is(extension("worker-on-some-host:12"), null);
+  });
+
+  test("repeated extensions add less than three leases, and less than four of the longest", () => {
     for (const leaseMs of [1, 100, 2_000, 6_000, 60_000]) {
       const { rig, run, pass, extension } = stage(`set k me nx px ${leaseMs}`);
       let addedMs = -leaseMs;
@@ -52,7 +61,10 @@ suite("machine/locks/lease-extension", (test) => {
         if (operation === null) break;
         rig.apply(operation);
       }
-      assert.ok(addedMs < Math.min(leaseMs, 2 * EXTENSION_MS_MAX), `${addedMs} of ${leaseMs} ms`);
+      assert.ok(
+        addedMs < Math.min(3 * leaseMs, 4 * EXTENSION_MS.most),
+        `${addedMs} of ${leaseMs} ms`,
+      );
     }
   });
 
@@ -79,8 +91,8 @@ suite("machine/locks/lease-extension", (test) => {
     rig.apply(operation);
     pass(1_000);
     rig.apply(operation);
-    assert.is(run("pttl k"), EXTENSION_MS_MAX - 1_000);
-    pass(EXTENSION_MS_MAX - 1_100);
+    assert.is(run("pttl k"), EXTENSION_MS.most - 1_000);
+    pass(EXTENSION_MS.most - 1_100);
     const late = present(extension(), "the extension ends soon");
     pass(101);
     rig.apply(late);

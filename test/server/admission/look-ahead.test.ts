@@ -2,12 +2,14 @@
 // runner: slow
 import * as assert from "uvu/assert";
 import type { NodeId } from "../../../src/base/ids.ts";
-import { EXTENSION_MS_MAX } from "../../../src/machine/locks/lease-extension.ts";
+import { EXTENSION_MS } from "../../../src/machine/locks/lease-extension.ts";
 import { redlock } from "../../../src/machine/script/libraries/redlock.ts";
-import { EXTENSIONS_MAX } from "../../../src/server/admission/look-ahead.ts";
+import { EXTENSIONS_MAX, EXTRA_INPUT_BYTES } from "../../../src/server/admission/look-ahead.ts";
 import { NODES, SimFleet } from "../../agent/sim-fleet.ts";
 import type { AppConnection, Command, Result } from "../../sim/agents/connection.ts";
 import { suite } from "../../support/suite.ts";
+
+const ME = "0123456789abcdef0123456789abcdef";
 
 const LEASE_MS = 10_000;
 
@@ -28,14 +30,15 @@ const BACKLOGS = {
 
 /** A holder's command, and its reply if the lock is still held. */
 const UPKEEP: Readonly<Record<string, readonly [Command, Result]>> = {
-  "redlock's renewal": [["EVAL", EXTEND, "1", "{a}", "me", String(LEASE_MS)], 1],
-  "redlock's release": [["EVAL", RELEASE, "1", "{a}", "me"], 1],
-  "LOCK.RELEASE": [words("LOCK.RELEASE {a} me"), 1],
-  "SET IFEQ": [words(`SET {a} me IFEQ me PX ${LEASE_MS}`), "OK"],
-  "DELEX IFEQ": [words("DELEX {a} IFEQ me"), 1],
+  "redlock's renewal": [["EVAL", EXTEND, "1", "{a}", ME, String(LEASE_MS)], 1],
+  "redlock's release": [["EVAL", RELEASE, "1", "{a}", ME], 1],
+  "LOCK.RELEASE": [words(`LOCK.RELEASE {a} ${ME}`), 1],
+  "SET IFEQ": [words(`SET {a} ${ME} IFEQ ${ME} PX ${LEASE_MS}`), "OK"],
+  DELIFEQ: [words(`DELIFEQ {a} ${ME}`), 1],
+  "DELEX IFEQ": [words(`DELEX {a} IFEQ ${ME}`), 1],
 };
 
-const RENEW = words(`LOCK.RENEW {a} me ${LEASE_MS}`);
+const RENEW = words(`LOCK.RENEW {a} ${ME} ${LEASE_MS}`);
 
 class Scene {
   readonly fleet = new SimFleet("look-ahead", {
@@ -59,17 +62,21 @@ class Scene {
 
   connect(node: NodeId, user = ""): AppConnection {
     const login = user === "" ? null : { user, password: "pw" };
-    return this.fleet.startAgent(`agent of ${node}`, [node], login).connect();
+    return this.fleet.startAgent(`agent started at ${this.nowMs}`, [node], login).connect();
   }
 
   /** Takes the lock, queues a rival and returns shortly before the lease ends. */
-  hold(holder: AppConnection, rival: AppConnection): void {
-    assert.equal(this.fleet.call(holder, `SET {a} me NX PX ${LEASE_MS}`), ["OK"]);
-    this.endMs = this.nowMs + LEASE_MS;
+  hold(
+    holder: AppConnection,
+    rival: AppConnection,
+    { owner = ME, leaseMs = LEASE_MS, marginMs = MARGIN_MS } = {},
+  ): void {
+    assert.equal(this.fleet.call(holder, `SET {a} ${owner} NX PX ${leaseMs}`), ["OK"]);
+    this.endMs = this.nowMs + leaseMs;
     rival.send([words("LOCK.ACQUIRE {a} rival 60000 WAIT 60000")], ([grant]) => {
       if (Array.isArray(grant)) this.takenMs = this.nowMs;
     });
-    this.fleet.pass(LEASE_MS - MARGIN_MS);
+    this.fleet.pass(leaseMs - marginMs);
   }
 
   /** Returns the replies, which must come well after the lease would have ended. */
@@ -102,7 +109,7 @@ suite("server/admission/look-ahead", (test) => {
       for (const node of NODES) {
         const { scene, holder } = held(node);
         const [token] = scene.fleet.call(scene.admin, "LOCK.TOKEN {a}");
-        const replies = scene.run(holder, [...backlog, RENEW, words("LOCK.TOKEN {a} OWNER me")]);
+        const replies = scene.run(holder, [...backlog, RENEW, words(`LOCK.TOKEN {a} OWNER ${ME}`)]);
         assert.is(replies.at(-1), token);
         const renewedMs = scene.nowMs;
         scene.fleet.pass(LEASE_MS + 200);
@@ -121,13 +128,27 @@ suite("server/admission/look-ahead", (test) => {
     });
   }
 
+  test("a lease is extended whenever it nears its end during the wait, also more than once", () => {
+    for (const terms of [
+      { leaseMs: 2_000, marginMs: 1_200 },
+      { leaseMs: 2_000, marginMs: 500 },
+    ]) {
+      const scene = new Scene();
+      const holder = scene.connect(3);
+      scene.hold(holder, scene.fleet.connect(2), terms);
+      const replies = scene.run(holder, [...repeat(100, "MULTI", "INCR {b}n", "EXEC"), RENEW]);
+      assert.is.not(replies.at(-1), null);
+      assert.is(scene.takenMs, Infinity);
+    }
+  });
+
   test("a renewal that its tenant's RATE delays keeps its lock", () => {
     const scene = new Scene();
     const setUp = ["TENANT SET shop RATE 1", "ACL SETUSER shop on >pw ~* +@all tenant=shop"];
     for (const line of setUp) assert.equal(scene.fleet.call(scene.admin, line), ["OK"]);
     const [holder, rival] = [scene.connect(3, "shop"), scene.connect(2, "shop")];
     scene.hold(holder, rival);
-    const renewal = ["EVAL", EXTEND, "1", "{a}", "me", String(LEASE_MS)];
+    const renewal = ["EVAL", EXTEND, "1", "{a}", ME, String(LEASE_MS)];
     assert.is(scene.run(holder, [...repeat(100, "DEL {b}k"), renewal]).at(-1), 1);
     assert.is(scene.takenMs, Infinity);
   });
@@ -136,10 +157,10 @@ suite("server/admission/look-ahead", (test) => {
     const scene = new Scene();
     const holder = scene.connect(3);
     const keys = Array.from({ length: 2 * EXTENSIONS_MAX + 1 }, (_, index) => `{a}${index}`);
-    scene.fleet.call(holder, ...keys.map((key) => `SET ${key} me NX PX ${LEASE_MS}`));
+    scene.fleet.call(holder, ...keys.map((key) => `SET ${key} ${ME} NX PX ${LEASE_MS}`));
     scene.endMs = scene.nowMs + LEASE_MS;
     scene.fleet.pass(LEASE_MS - MARGIN_MS);
-    const releases = keys.map((key) => words(`LOCK.RELEASE ${key} me`));
+    const releases = keys.map((key) => words(`LOCK.RELEASE ${key} ${ME}`));
     const replies = scene.run(holder, [...BACKLOGS.transactions, ...releases]);
     assert.equal(new Set(replies.slice(-keys.length)), new Set([1]));
   });
@@ -151,29 +172,88 @@ suite("server/admission/look-ahead", (test) => {
       ...repeat(
         1,
         "LOCK.RENEW {a} other 1000",
-        "SET {a} me NX PX 1000",
+        `SET {a} ${ME} NX PX 1000`,
         "GET {a}",
-        "LOCK.CANCEL {a} me",
+        `LOCK.CANCEL {a} ${ME}`,
       ),
       ...repeat(
         1,
-        "LOCK.RENEW {a} me",
+        `LOCK.RENEW {a} ${ME}`,
         "EVAL",
-        "EVAL x -1 {a} me",
-        "EVAL x 9 {a} me",
+        `EVAL x -1 {a} ${ME}`,
+        `EVAL x 9 {a} ${ME}`,
         "EVAL x 1 {a} 1000",
       ),
     ]);
     assertExpiredInTime(scene);
   });
 
-  test("a lease is not extended for a user who may not renew it", () => {
+  test("a lease is not extended for a command that keeps the TTL, or a script with a constant value", () => {
     const scene = new Scene();
-    scene.fleet.call(scene.admin, "ACL SETUSER other on >pw ~{b}* +@all");
-    const other = scene.connect(3, "other");
-    scene.hold(scene.connect(1), scene.fleet.connect(2));
-    scene.run(other, [...BACKLOGS.transactions, RENEW, words("EVAL x 0 {a} me")]);
+    const other = scene.connect(3);
+    scene.hold(scene.connect(1), scene.fleet.connect(2), { owner: "locked" });
+    const lines = [
+      "SET {a} x IFEQ locked KEEPTTL",
+      "SET {a} locked IFEQ x",
+      "DELEX {a} IFNE locked",
+    ];
+    scene.run(other, [...BACKLOGS.transactions, ...repeat(1, ...lines, "EVAL x 1 {a} locked")]);
     assertExpiredInTime(scene);
+  });
+
+  test("a lease is not extended while the node is paused", () => {
+    const { scene, holder } = held();
+    const operator = scene.fleet.connect(3);
+    operator.send([words("CLIENT PAUSE 1500 WRITE")], () => undefined);
+    scene.run(holder, [
+      ...repeat(20, "MULTI", "GET {b}n", "EXEC"),
+      ...BACKLOGS.transactions,
+      RENEW,
+    ]);
+    assertExpiredInTime(scene);
+  });
+
+  test("an extension does not claim a ticket", () => {
+    const scene = new Scene();
+    const holder = scene.connect(3);
+    const call = (line: string): Result => scene.fleet.call(holder, line)[0];
+    call("LOCK.ACQUIRE {a} first 60000");
+    const ticket = call(`LOCK.ACQUIRE {a} ${ME} 4000 ASYNC`);
+    call("LOCK.RELEASE {a} first");
+    scene.fleet.pass(1_500);
+    const giveUp = repeat(1, `LOCK.CANCEL ${String(ticket)}`, `LOCK.RELEASE {a} ${ME}`);
+    assert.is(scene.run(holder, [...BACKLOGS.transactions, ...giveUp]).at(-1), 0);
+  });
+
+  test("connections that have borrowed input and then block share one allowance", () => {
+    const scene = new Scene();
+    const value = "x".repeat(100_000);
+    const pipeline = [
+      ...repeat(1, "SET {b}k v NX"),
+      ...BACKLOGS.transactions,
+      ...repeat(1, "BLPOP {b}list 0"),
+      ...repeat(100, `SET {b}k ${value}`),
+    ];
+    for (let count = 0; count < 3; count += 1) {
+      scene.connect(3).send(pipeline, () => undefined);
+      scene.fleet.pass(3_000);
+    }
+    const connections = [...scene.fleet.frontEnd(3).server.connections()];
+    const excessBytes = connections.reduce((sum, { input }) => sum + input.excessBytes, 0);
+    assert.ok(excessBytes > EXTRA_INPUT_BYTES / 2, `${excessBytes} bytes`);
+    assert.ok(excessBytes < EXTRA_INPUT_BYTES + 1024 * 1024, `${excessBytes} bytes`);
+  });
+
+  test("a lease is not extended for a user who may not renew it", () => {
+    for (const rules of ["~{b}* +@all", "~* +@all -@write +incr +eval"]) {
+      const scene = new Scene();
+      scene.fleet.call(scene.admin, `ACL SETUSER other on >pw ${rules}`);
+      const other = scene.connect(3, "other");
+      scene.hold(scene.connect(1), scene.fleet.connect(2));
+      const scripts = repeat(1, `EVAL x 0 {a} ${ME}`, `EVAL x 1 {a} ${ME}`);
+      scene.run(other, [...BACKLOGS.transactions, RENEW, ...scripts]);
+      assertExpiredInTime(scene);
+    }
   });
 
   test("a lease is not extended behind a blocking command", () => {
@@ -191,8 +271,8 @@ suite("server/admission/look-ahead", (test) => {
     holder.send([...repeat(600, "MULTI", "INCR {b}n", "EXEC"), RENEW], () => undefined);
     scene.fleet.pass(300);
     scene.fleet.inject("power-loss", 3, 60_000);
-    scene.fleet.pass(2 * EXTENSION_MS_MAX);
+    scene.fleet.pass(2 * EXTENSION_MS.most);
     const lateMs = scene.takenMs - scene.endMs;
-    assert.ok(lateMs > MARGIN_MS && lateMs < EXTENSION_MS_MAX, `${lateMs} ms`);
+    assert.ok(lateMs > MARGIN_MS && lateMs < EXTENSION_MS.most, `${lateMs} ms`);
   });
 });

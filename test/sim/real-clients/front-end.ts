@@ -10,7 +10,6 @@ import { openHistoryQueries } from "../../../src/node/history-queries.ts";
 import { ClientNodes } from "../../../src/server/discovery/client-nodes.ts";
 import { ClientRoutes } from "../../../src/server/discovery/client-routes.ts";
 import type { Connection } from "../../../src/server/connections/connection.ts";
-import { LookAhead } from "../../../src/server/admission/look-ahead.ts";
 import { Dispatcher } from "../../../src/server/dispatcher.ts";
 import { EventMessages } from "../../../src/server/messages/event-messages.ts";
 import { registerFrontEnd } from "../../../src/server/discovery/front-end.ts";
@@ -149,8 +148,7 @@ export class FrontEnd implements NodeFrontEnd {
     port.sha1 = (text) => (text === BATCH ? BATCH_SHA : sha1(text));
     this.#port = port;
     server.traffic.port = port;
-    server.isLogLong = () => core.isLogLong;
-    server.lookAhead = new LookAhead(core);
+    server.protectHolders(core);
     const dispatcher = new Dispatcher({
       ...{ node: core, nodes: new ClientNodes(core), port, locks, lockLog: null },
       ...{ pubsub: server.pubsub, tracking: server.tracking, counters: server.counters },
@@ -162,7 +160,8 @@ export class FrontEnd implements NodeFrontEnd {
     const dispatch = (args: readonly string[], connection: Connection): void => {
       const isLockRequest = args[0]?.startsWith("LOCK.") === true;
       assert(!this.#isStopping || !isLockRequest, "a stopping node runs no new request");
-      dispatcher.dispatch(args, connection);
+      if (!server.pause.delays(args, connection, port, dispatch))
+        dispatcher.dispatch(args, connection);
     };
     server.serve(core.self, dispatch, () => core.alone, users);
     registerFrontEnd(core, { server, port }, ELECTION_TICKS);
