@@ -323,9 +323,12 @@ export class Server {
   /** Protects the leases of holders whose commands wait, for the log or in a backlog. */
   protectHolders(core: NodeCore): void {
     this.isLogLong = () => core.isLogLong;
-    this.#lookAhead = new LookAhead(core, ({ isLoggedIn, session }) => {
-      const usesKeys = isLoggedIn && session.listener !== "sentinel" && !session.isSelectRefused;
-      return usesKeys && !this.pause.isOn && this.usersState(session.user) === "confirmed";
+    this.#lookAhead = new LookAhead(core, {
+      isShared: () => this.traffic.flows.isShared,
+      mayWrite: ({ isLoggedIn, session }) => {
+        const usesKeys = isLoggedIn && session.listener !== "sentinel" && !session.isSelectRefused;
+        return usesKeys && !this.pause.isOn && this.usersState(session.user) === "confirmed";
+      },
     });
   }
 

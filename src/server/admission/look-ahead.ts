@@ -14,8 +14,14 @@ import { ownerClaimOf } from "./classify.ts";
 /** Input is read ahead once it has waited from one check to the next. Redlock renews only 500 ms before a lease ends. */
 const CHECK_MS: Millis = 50;
 
-/** Limits the work of one check, in arguments and lookups. Reading must still outpace the refusals of a flood. */
-const CHECK_WORK_MAX = 200_000;
+/** The part of the node's time that reading may take. It is small while other flows are active, because they wait for it. */
+const TIME_PART = { alone: 1 / 5, shared: 1 / 25 };
+
+/** A connection's turn ends after this many arguments and lookups. */
+const TURN_WORK = 512;
+
+/** Reading pauses while the node keeps this many claims. */
+const CLAIMS_MAX = 65_536;
 
 /** A renewal that waits in the network cannot be read, so all connections together may buffer this much beyond their limit. */
 export const EXTRA_INPUT_BYTES = 8 * 1024 * 1024;
@@ -24,6 +30,12 @@ export const EXTRA_INPUT_BYTES = 8 * 1024 * 1024;
 export const EXTENSIONS_MAX = 256;
 
 type Node = Pick<NodeCore, "routes" | "router" | "group" | "scheduler" | "clock">;
+
+interface Host {
+  mayWrite(connection: Connection): boolean;
+  /** Returns true while several flows are active. */
+  isShared(): boolean;
+}
 
 /** A lock for which a command of its holder waits. */
 interface WaitingClaim {
@@ -43,18 +55,17 @@ interface Watch {
 
 export class LookAhead {
   readonly #node: Node;
-  readonly #mayWrite: (connection: Connection) => boolean;
+  readonly #host: Host;
   readonly #watched = new Map<Connection, Watch>();
   /** The connections that may have buffered more than their limit. */
   readonly #borrowers = new Set<Connection>();
   /** The keys whose extensions are in flight, by tenant. */
   readonly #extending = new Map<number, Set<string>>();
-  #workLeft = 0;
   #isScheduled = false;
 
-  constructor(node: Node, mayWrite: (connection: Connection) => boolean) {
+  constructor(node: Node, host: Host) {
     this.#node = node;
-    this.#mayWrite = mayWrite;
+    this.#host = host;
   }
 
   /** Call this when a connection's commands begin to wait. */
@@ -67,10 +78,11 @@ export class LookAhead {
   #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    this.#node.scheduler.after(CHECK_MS, () => this.#check());
+    const sinceMs = this.#node.clock.monotonicMs();
+    this.#node.scheduler.after(CHECK_MS, () => this.#check(sinceMs));
   }
 
-  #check(): void {
+  #check(sinceMs: Millis): void {
     this.#isScheduled = false;
     const late: [Connection, Watch][] = [];
     for (const [connection, watch] of this.#watched) {
@@ -79,7 +91,12 @@ export class LookAhead {
       const isLate = (waitingFrom ?? Infinity) < watch.receivedBytes;
       watch.receivedBytes = session.inputBytes;
       // An extension would abort the transaction that follows a WATCH.
-      if (isLate && session.watched === null && this.#mayWrite(connection)) {
+      if (
+        isLate &&
+        input.usesLocks &&
+        session.watched === null &&
+        this.#host.mayWrite(connection)
+      ) {
         late.push([connection, watch]);
         continue;
       }
@@ -87,16 +104,8 @@ export class LookAhead {
       watch.claims.clear();
       if (waitingFrom === null) this.#watched.delete(connection);
     }
-    this.#lendInput(late.flatMap(([one]) => (one.input.usesLocks ? one : [])));
-    // Charging for the claims that are kept also limits their memory.
-    this.#workLeft = late.reduce((left, [, { claims }]) => left - claims.size, CHECK_WORK_MAX);
-    for (const [connection, watch] of late) {
-      if (this.#workLeft <= 0) break;
-      this.#read(connection, watch);
-      // The others go first at the next check.
-      this.#watched.delete(connection);
-      this.#watched.set(connection, watch);
-    }
+    this.#lendInput(late.map(([connection]) => connection));
+    this.#readInTurns(late, sinceMs);
     for (const [connection, watch] of late) this.#extend(connection, watch);
     if (this.#watched.size > 0) this.#schedule();
   }
@@ -114,23 +123,41 @@ export class LookAhead {
     }
   }
 
-  #read(connection: Connection, { claims }: Watch): void {
-    const { input, session } = connection;
-    let through = (input.waitingFrom ?? 0) + 1;
-    for (let args = input.delayedArgs; this.#workLeft > 0; args = null) {
-      if (args === null) {
-        args = input.peek();
-        through = input.peekedThrough;
-      }
-      if (args === null) return;
+  #readInTurns(late: readonly [Connection, Watch][], sinceMs: Millis): void {
+    const { clock } = this.#node;
+    const nowMs = clock.monotonicMs();
+    const endMs = nowMs + TIME_PART[this.#host.isShared() ? "shared" : "alone"] * (nowMs - sinceMs);
+    let claimCount = late.reduce((sum, [, { claims }]) => sum + claims.size, 0);
+    const turns = [...late];
+    for (const [connection, watch] of turns) {
+      if (claimCount >= CLAIMS_MAX || clock.monotonicMs() > endMs) return;
+      const before = watch.claims.size;
+      if (this.#read(connection, watch)) turns.push([connection, watch]);
+      claimCount += watch.claims.size - before;
+      // The others go first at the next check.
+      this.#watched.delete(connection);
+      this.#watched.set(connection, watch);
+    }
+  }
+
+  /** Reads for one turn. Returns true if more input may be left. */
+  #read({ input, session }: Connection, { claims }: Watch): boolean {
+    const note = (args: readonly string[], through: number): number => {
       const { keys = [], owners = [] } = ownerClaimOf(args, session) ?? {};
-      this.#workLeft -= args.length + keys.length * owners.length;
       for (const key of keys) {
         const dueAtMs = this.#dueAtMs(session.db, key, owners);
         if (dueAtMs !== null && through > (claims.get(key)?.through ?? 0))
           claims.set(key, { owners, through, dueAtMs });
       }
+      return args.length + keys.length * owners.length;
+    };
+    if (input.delayedArgs !== null) note(input.delayedArgs, (input.waitingFrom ?? 0) + 1);
+    for (let work = 0; work < TURN_WORK;) {
+      const args = input.peek();
+      if (args === null) return false;
+      work += note(args, input.peekedThrough);
     }
+    return true;
   }
 
   #extend({ input, session: { db } }: Connection, { claims }: Watch): void {

@@ -22,9 +22,12 @@ const words = (line: string): Command => line.split(" ");
 const repeat = (count: number, ...lines: string[]): Command[] =>
   Array.from({ length: count }, () => lines.map(words)).flat();
 
+/** The node reads ahead only on connections that use locks. */
+const USE_LOCKS = words("SET {b}lock x NX");
+
 /** Each takes over a second on slow disks. None writes to the group of the lock `{a}`. */
 const BACKLOGS = {
-  transactions: repeat(60, "MULTI", "INCR {b}n", "EXEC"),
+  transactions: [USE_LOCKS, ...repeat(60, "MULTI", "INCR {b}n", "EXEC")],
   "heavy commands": repeat(12_000, "SET {b}k v GET"),
 };
 
@@ -229,7 +232,6 @@ suite("server/admission/look-ahead", (test) => {
     const scene = new Scene();
     const value = "x".repeat(100_000);
     const pipeline = [
-      ...repeat(1, "SET {b}k v NX"),
       ...BACKLOGS.transactions,
       ...repeat(1, "BLPOP {b}list 0"),
       ...repeat(100, `SET {b}k ${value}`),
