@@ -102,15 +102,6 @@ export const COMPARISONS: Tables<Report> = {
       ]),
     ),
   }),
-  contention: (report) =>
-    pivot(
-      "system",
-      peerRows(report, "contended").map((row) => [
-        row.title,
-        `${row.size} ms holds`,
-        thousands(row.pairsPerSecond.median),
-      ]),
-    ),
   failover: ({ peers }) => ({
     caption:
       "Cells show the median (worst) of the trials, and then the failed requests of all trials.",
@@ -131,16 +122,6 @@ export const COMPARISONS: Tables<Report> = {
       ),
     ),
   }),
-  faults: ({ faults }) =>
-    pivot(
-      "fault",
-      (faults ?? []).flatMap(({ fault, errors, gapMs, p99Ms, leaderChanges }) => [
-        [fault, "failed pairs", thousands(errors)] as const,
-        [fault, "longest gap, ms", thousands(gapMs)] as const,
-        [fault, "p99, ms", thousands(p99Ms)] as const,
-        [fault, "leader changes", thousands(leaderChanges)] as const,
-      ]),
-    ),
   fairness: ({ fairness }) =>
     pivot(
       "library",
