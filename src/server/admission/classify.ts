@@ -104,6 +104,8 @@ export function ownerClaimOf(
 }
 
 function ownerOf(name: string, args: readonly string[]): readonly string[] {
+  // An extension shows that the owner relies on the lock, so a withdrawal would no longer release it.
+  if (name === "lock.release" && hasOption(args, "withdraw")) return [];
   if (name === "lock.renew" || name === "lock.release" || name === "delifeq")
     return args.slice(2, 3);
   if (name !== "delex" && (name !== "set" || hasOption(args, "keepttl"))) return [];

@@ -20,7 +20,7 @@ const TIME_PART = { alone: 1 / 5, shared: 1 / 25 };
 /** A connection's turn ends after this many arguments and lookups. */
 const TURN_WORK = 512;
 
-/** Reading pauses while the node keeps this many claims. */
+/** A tenant's input is not read further while the node keeps this many of its claims. */
 const CLAIMS_MAX = 65_536;
 
 /** A renewal that waits in the network cannot be read, so all connections together may buffer this much beyond their limit. */
@@ -127,13 +127,20 @@ export class LookAhead {
     const { clock } = this.#node;
     const nowMs = clock.monotonicMs();
     const endMs = nowMs + TIME_PART[this.#host.isShared() ? "shared" : "alone"] * (nowMs - sinceMs);
-    let claimCount = late.reduce((sum, [, { claims }]) => sum + claims.size, 0);
+    const claimCounts = new Map<number, number>();
+    const count = ({ session }: Connection, added: number): number => {
+      const total = (claimCounts.get(tenantOf(session.db)) ?? 0) + added;
+      claimCounts.set(tenantOf(session.db), total);
+      return total;
+    };
+    for (const [connection, { claims }] of late) count(connection, claims.size);
     const turns = [...late];
     for (const [connection, watch] of turns) {
-      if (claimCount >= CLAIMS_MAX || clock.monotonicMs() > endMs) return;
+      if (clock.monotonicMs() > endMs) return;
+      if (count(connection, 0) >= CLAIMS_MAX) continue;
       const before = watch.claims.size;
       if (this.#read(connection, watch)) turns.push([connection, watch]);
-      claimCount += watch.claims.size - before;
+      count(connection, watch.claims.size - before);
       // The others go first at the next check.
       this.#watched.delete(connection);
       this.#watched.set(connection, watch);
@@ -169,6 +176,7 @@ export class LookAhead {
       if (claim.through <= startedThrough) claims.delete(key);
       else if (claim.dueAtMs <= nowMs && extending.size < EXTENSIONS_MAX && !extending.has(key)) {
         claim.dueAtMs = this.#dueAtMs(db, key, claim.owners) ?? Infinity;
+        if (claim.dueAtMs === Infinity) claims.delete(key);
         const replica = claim.dueAtMs <= nowMs ? this.#replicaOf(db, key) : null;
         if (replica === null) continue;
         extending.add(key);

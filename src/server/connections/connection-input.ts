@@ -455,9 +455,11 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     // A client that is still sending a long request is not idle.
     this.#owner.session.lastCommandAtMs = this.chunkAtMs;
     this.#host.detectPause();
-    this.#decoder.feed(chunk);
-    // The chunk may be borrowed.
+    // A fork that has fallen behind would keep all input. It gets a copy, because the chunk may be borrowed.
+    if (this.#fork !== null && this.#fork.bufferedBytes > this.#decoder.bufferedBytes)
+      this.#fork = null;
     this.#fork?.feed(Buffer.from(chunk));
+    this.#decoder.feed(chunk);
     if (this.#yieldsToInput) this.blocker?.interrupt(null);
     if ((this.pausedBy & PAUSE.backPressure) === 0) {
       // A delayed login would make the pipeline behind it count as `AnonymousMemory`.

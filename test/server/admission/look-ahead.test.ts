@@ -228,6 +228,15 @@ suite("server/admission/look-ahead", (test) => {
     assert.is(scene.run(holder, [...BACKLOGS.transactions, ...giveUp]).at(-1), 0);
   });
 
+  test("a withdrawal that waits still releases its lock", () => {
+    const scene = new Scene();
+    const holder = scene.connect(3);
+    scene.fleet.call(holder, `LOCK.ACQUIRE {a} ${ME} 4000 SEQ client 1`);
+    scene.fleet.pass(2_400);
+    const withdrawal = words(`LOCK.RELEASE {a} ${ME} WITHDRAW SEQ client 2`);
+    assert.is(scene.run(holder, [...BACKLOGS.transactions, withdrawal]).at(-1), 1);
+  });
+
   test("connections that have borrowed input and then block share one allowance", () => {
     const scene = new Scene();
     const value = "x".repeat(100_000);
