@@ -133,6 +133,11 @@ async function useLocks(paxlock: Paxlock): Promise<void> {
   const app = await paxlock.client();
   await app.call("AUTH", "app", "x");
   await app.call("GET", "job");
+  // The metrics of waits are absent for a pattern with fewer than three releases.
+  for (const owner of ["first", "second"]) {
+    await client.call("LOCK.ACQUIRE", "job", owner, 60_000);
+    await client.call("LOCK.RELEASE", "job", owner);
+  }
   await client.call("LOCK.ACQUIRE", "job", "one", 60_000);
   await client.call("LOCK.RENEW", "job", "one", 60_000);
   const waiting = other.call("LOCK.ACQUIRE", "job", "two", 60_000, "WAIT", 30_000);
