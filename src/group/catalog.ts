@@ -20,6 +20,8 @@ export interface Catalog {
   readonly counterMark: string;
   /** The members' data directory ids. It is the same object until the roster changes. */
   readonly roster: Roster;
+  /** The `replaces` of {@link roster}, which is cheap enough to read for each command. */
+  readonly replaces: readonly string[];
   /** The highest node ID that PAXOS.NEWID has reserved, or 0. */
   readonly reservedNodeId: number;
   /** This object is replaced whenever SCRIPT FLUSH is applied, or may have been applied. */

@@ -7,35 +7,29 @@ export interface Weight {
 }
 
 export class InFlightLimit {
+  /** These two are read several times per request. Only this class writes them. */
+  operations = 0;
+  full = false;
   readonly #max: Weight;
-  #operations = 0;
   #bytes = 0;
 
   constructor(max: Weight) {
     this.#max = max;
   }
 
-  get operations(): number {
-    return this.#operations;
-  }
-
-  get full(): boolean {
-    return this.reaches(1);
-  }
-
   /** True if the work in flight has reached this multiple of the limit. */
   reaches(factor: number): boolean {
     const { operations, bytes } = this.#max;
-    return this.#operations >= factor * operations || this.#bytes >= factor * bytes;
+    return this.operations >= factor * operations || this.#bytes >= factor * bytes;
   }
 
   add(operations: number, bytes: number): void {
-    this.#operations += operations;
+    this.operations += operations;
     this.#bytes += bytes;
+    this.full = this.reaches(1);
   }
 
   remove(operations: number, bytes: number): void {
-    this.#operations -= operations;
-    this.#bytes -= bytes;
+    this.add(-operations, -bytes);
   }
 }

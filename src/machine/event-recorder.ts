@@ -60,7 +60,8 @@ export class EventRecorder {
   }
 
   endOperation(): void {
-    this.beginOperation(NO_OPERATION, null);
+    this.#operation = NO_OPERATION;
+    this.sender = NO_SENDER;
     this.senderAddress = "";
   }
 

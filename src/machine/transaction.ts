@@ -32,7 +32,7 @@ export function executeTransaction(
   if (watched.length > 0 && hasChanged(keyspace, watched)) return NIL_ARRAY;
   let room = TRANSACTION_REPLY_BYTES_MAX;
   let isFull = false;
-  const canRollBack = keyspace.undo.records !== null;
+  const canRollBack = keyspace.undo.journal !== null;
   const replies: Reply[] = [];
   for (const operation of operations) {
     const writes = isWrite(operation);

@@ -192,6 +192,9 @@ export function localCatalog(first: () => Machine, pin: () => LevelPin): Catalog
       }
       return decoded.roster;
     },
+    get replaces() {
+      return first().inspect.restoreState.replaces;
+    },
     get scriptGeneration() {
       return first().inspect.scriptGeneration;
     },

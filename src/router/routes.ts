@@ -7,16 +7,12 @@ import type { GroupId } from "../base/ids.ts";
 import type { KeySlot } from "../base/slots/key-slots.ts";
 import { keySlot, KeySlots, namespaceOf, NAMESPACES } from "../base/slots/key-slots.ts";
 import type { ErrorReply } from "../base/reply.ts";
-import type { Roster } from "../base/identity/roster.ts";
 import type { Catalog } from "../group/catalog.ts";
 import type { Group } from "../group/group.ts";
 import { findGroup } from "../group/group.ts";
 import type { ClusterMap, ForeignPart } from "../machine/cluster/cluster-map.ts";
 import { decodeMap } from "../machine/cluster/cluster-map.ts";
-import {
-  clusterOfDefaultDatabases,
-  type OtherCluster,
-} from "../machine/split/default-databases.ts";
+import { clusterOfDefaultDatabases } from "../machine/split/default-databases.ts";
 import { foreignParts } from "../machine/split/sides.ts";
 import { wrongCluster } from "../machine/error-replies.ts";
 import { withTlsAddresses } from "../machine/replies/result-encoding.ts";
@@ -45,7 +41,6 @@ export class Routes {
   readonly #owners = new Map<number, Int16Array>();
   #claims: { readonly owned: KeySlots; readonly contested: KeySlots } | null = null;
   #map: { readonly json: string; readonly map: ClusterMap } | null = null;
-  #restored: { readonly roster: Roster; readonly other: OtherCluster | undefined } | null = null;
 
   constructor(groups: readonly Group[], catalog: Catalog) {
     this.#groups = groups;
@@ -122,18 +117,12 @@ export class Routes {
   /** Returns the error for a database that a split has given to another cluster, or null [X1]. */
   databaseError(db: number): ErrorReply | null {
     const namespace = namespaceOf(db);
+    // A cluster that was restored from the new cluster of a split lacks the default databases too.
     const part =
-      this.foreignPartOf(namespace) ?? (namespace === 0 ? this.#otherSideOfCopy : undefined);
+      this.foreignPartOf(namespace) ??
+      (namespace === 0 ? clusterOfDefaultDatabases(this.#catalog) : undefined);
     if (part === undefined) return null;
     return wrongCluster(namespace === 0 ? "the default databases" : "this tenant", part);
-  }
-
-  /** The cluster that has the default databases, if this one was restored from the new cluster of a split. */
-  get #otherSideOfCopy(): OtherCluster | undefined {
-    const { roster } = this.#catalog;
-    if (this.#restored?.roster !== roster)
-      this.#restored = { roster, other: clusterOfDefaultDatabases(roster) };
-    return this.#restored.other;
   }
 
   userError(name: string): ErrorReply | null {
@@ -143,7 +132,7 @@ export class Routes {
 
   /** Rewrites an error that points to another cluster, so that it names that cluster's TLS addresses. */
   tlsError(error: ErrorReply): ErrorReply {
-    const other = this.#otherSideOfCopy;
+    const other = clusterOfDefaultDatabases(this.#catalog);
     return withTlsAddresses(error, [...foreignParts(this.map), ...(other ? [other] : [])]);
   }
 

@@ -170,7 +170,7 @@ export class Dispatcher {
 
   #run(args: readonly string[], connection: Connection): void {
     const session = connection.session;
-    session.lastCommandAtMs = connection.commandAtMs;
+    session.lastCommandAtMs = connection.input.chunkAtMs;
     session.commandsProcessed += 1;
     this.#counters.commandsProcessed += 1;
     const { tracking } = session;
@@ -369,7 +369,7 @@ export class Dispatcher {
   }
 
   #warnRateLimited({ kind, text }: ClientWarning, connection: Connection): void {
-    if (!this.#throttles[kind].allows(connection.commandAtMs)) return;
+    if (!this.#throttles[kind].allows(connection.input.chunkAtMs)) return;
     this.#warn(text, connection.session.address);
   }
 

@@ -38,21 +38,18 @@ export function seedKeyMaps(seed: number): void {
 }
 
 export class KeyMap<V> {
+  /** Only this class writes it. */
+  size = 0;
   readonly #seed = nextSeed;
   /** Empty until the first key is added, because most databases of most groups are never used. */
   #parts: Part<V>[] = [];
-  #size = 0;
   /** Caches the most recently used key, because one operation looks up the same key up to nine times. */
   #lastKey: string | null = null;
   #lastHash = FREE;
   #lastValue: V | undefined = undefined;
 
-  get size(): number {
-    return this.#size;
-  }
-
   get(key: string): V | undefined {
-    if (this.#size === 0) return undefined;
+    if (this.size === 0) return undefined;
     if (key !== this.#lastKey) this.#lastValue = this.#partOf(key).get(this.#lastHash, key);
     return this.#lastValue;
   }
@@ -60,18 +57,18 @@ export class KeyMap<V> {
   /** Adds a key that is not in the map. */
   add(key: string, value: V): void {
     if (this.#parts.length === 0) this.#parts = [new Part()];
-    else if (this.#size === SPLIT_KEYS && this.#parts.length === 1) {
+    else if (this.size === SPLIT_KEYS && this.#parts.length === 1) {
       this.#parts = this.#partOf(key).split();
     }
     this.#partOf(key).add(this.#lastHash, key, value);
-    this.#size += 1;
+    this.size += 1;
     this.#lastValue = value;
   }
 
   /** Removes a key that is in the map. */
   remove(key: string): void {
     this.#partOf(key).remove(this.#lastHash, key);
-    this.#size -= 1;
+    this.size -= 1;
     this.#lastValue = undefined;
   }
 

@@ -119,8 +119,8 @@ export class ByteWriter {
    * which `wire/row-bytes.ts` relies on.
    */
   varint(value: number): number {
-    const isSmall = (value & 0x3fffffff) === value;
-    assert(isSmall || (Number.isSafeInteger(value) && value >= 0), "varint takes a whole number");
+    if ((value & 0x3fffffff) !== value)
+      assert(Number.isSafeInteger(value) && value >= 0, "varint takes a whole number");
     this.reserve(8);
     const bytes = this.#bytes;
     let position = this.#length;
@@ -349,9 +349,8 @@ export class ByteReader {
   #longVarint(): number {
     let value = 0;
     let scale = 1;
-    for (let count = 0; count < 8; count++) {
-      const byte = this.u8();
-      if (this.#failed) return 0;
+    for (let count = 0; count < 8 && this.#position < this.#end; count++) {
+      const byte = this.#bytes[this.#position++] as number;
       value += (byte & 0x7f) * scale;
       if (byte < 0x80) {
         if (value <= Number.MAX_SAFE_INTEGER && (byte !== 0 || count === 0)) return value;
@@ -385,8 +384,9 @@ export class ByteReader {
 
   text(): string {
     const length = this.varint();
-    if (length === 0 || !this.#has(length)) return "";
     const start = this.#position;
+    if (length > this.#end - start) this.fail();
+    if (length === 0 || this.#failed) return "";
     this.#position = start + length;
     return this.#latin1(this.#bytes, start, start + length);
   }

@@ -5,6 +5,8 @@ import { STATE_DATABASES } from "../../base/limits.ts";
 export class PerDatabase<T> {
   readonly #make: (db: number) => T;
   readonly #byNumber = new Array<T | null>(STATE_DATABASES).fill(null);
+  /** The values created so far, by database. It saves the most frequent callers the call of {@link of}. */
+  readonly created: readonly (T | null)[] = this.#byNumber;
   #inUse: readonly T[] = [];
 
   constructor(make: (db: number) => T) {

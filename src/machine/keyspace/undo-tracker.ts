@@ -52,11 +52,6 @@ export class UndoTracker {
     if (this.#host.history.isOn) this.#host.history.beginUndo();
   }
 
-  /** The list to which other parts of the state add their undo records. Null outside a script or transaction. */
-  get records(): UndoRecord[] | null {
-    return this.journal === null ? null : this.journal.records;
-  }
-
   /** Keeps the changes since {@link begin}. */
   keep(): void {
     if (this.journal !== null) this.#host.missingKeys.kept(this.journal.records);

@@ -239,7 +239,7 @@ export class HolderTable {
     holder.version += 1;
     this.#host.database(holder.lock.db).touch(holder);
     this.#changed(holder.lock);
-    if (this.#host.undo.records === null) return;
+    if (this.#host.undo.journal === null) return;
     const { tokenEpoch, tokenCounter, sinceMs, holds, delayMs } = holder;
     const { bind, provisional, superseded, session, node, boot, address, data, ticket } = holder;
     const image = { tokenEpoch, tokenCounter, sinceMs, holds, delayMs };

@@ -5,7 +5,7 @@ import type { EventRecorder } from "../event-recorder.ts";
 import type { Outbox } from "../history/outbox.ts";
 import type { Database } from "../keyspace/database.ts";
 import type { Item } from "../keyspace/item.ts";
-import type { UndoRecord } from "../keyspace/undo-journal.ts";
+import type { UndoJournal } from "../keyspace/undo-journal.ts";
 import type { ReceiptTable } from "../receipts/receipt-table.ts";
 
 /** The reason why a hold ended. It is also the kind of the resulting event. */
@@ -25,10 +25,8 @@ export interface KeyspacePort {
   readonly reading: boolean;
   /** The memory limit of the group for this entry. */
   readonly limits: { readonly entryBytesMax: number };
-  /** The undo records of the running script or transaction, or null if there is none. */
-  readonly undo: { readonly records: UndoRecord[] | null };
-  /** Votes on the Redlock ports are not locks, and have no lock events. */
-  readonly votes: { counts(db: number): boolean };
+  /** The undo journal of the running script or transaction, or null if there is none. */
+  readonly undo: { readonly journal: UndoJournal | null };
   database(db: number): Database;
   isHeldElsewhere(db: number, key: string): boolean;
   /** Changes the value and deadline of an item, and keeps its token. */

@@ -97,6 +97,6 @@ export class LockLedger {
 
   /** Registers an undo step if a script or transaction is running. */
   undoable(undo: () => void): void {
-    this.#host.undo.records?.push({ kind: "other", undo });
+    this.#host.undo.journal?.records.push({ kind: "other", undo });
   }
 }

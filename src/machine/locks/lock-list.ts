@@ -9,6 +9,7 @@ import type { Item } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { RowList } from "../keyspace/row-list.ts";
 import { isPortLock } from "../keyspace/votes.ts";
+import { isRedlockDatabase } from "../namespace.ts";
 import type { LockListOperation } from "./lock-operation.ts";
 import type { Lock } from "./lock-records.ts";
 import { NO_OPTIONS } from "./lock-records.ts";
@@ -78,7 +79,7 @@ function appendIfMatching(
   { item, lock }: { readonly item: Item | null; readonly lock: Lock | null },
   page: Reply[],
 ): number {
-  if (item !== null && keyspace.votes.counts(item.db) && !isPortLock(item)) return 0;
+  if (item !== null && isRedlockDatabase(item.db) && !isPortLock(item)) return 0;
   const holders = holderCount(item);
   // A counter is listed only if requests are queued for its key.
   const isUnused = holders === 0 && (which === "held" || (lock?.queue ?? null) === null);

@@ -142,7 +142,9 @@ export class LockTable {
 
   /** True if no lock or session needs to be checked. */
   get isSettled(): boolean {
-    return this.#touched.length === 0 && this.sessions.isSettled && this.sequences.isSettled;
+    return (
+      this.#touched.length === 0 && this.sessions.idle.size + this.sequences.touched.size === 0
+    );
   }
 
   /** Finishes an operation: updates the rows of the locks that it changed, and drops unused lock records. */
@@ -161,11 +163,11 @@ export class LockTable {
   change(lock: Lock): void {
     lock.changed = true;
     this.touch(lock);
-    const records = this.#host.undo.records;
-    if (records === null) return;
+    const { journal } = this.#host.undo;
+    if (journal === null) return;
     const { mode, used, limit, options, delayUntilMs, revoke, lastBreak } = lock;
     const image = { mode, used, limit, options, delayUntilMs, revoke, lastBreak };
-    records.push({
+    journal.records.push({
       kind: "other",
       undo: () => this.optionUsage.update(Object.assign(lock, image)),
     });

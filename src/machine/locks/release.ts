@@ -63,7 +63,7 @@ export function release(keyspace: Keyspace, operation: LockReleaseOperation): Re
   const grant = findGrant(keyspace, operation);
   if (grant === null) return 0;
   const { item, holder } = grant;
-  keyspace.undo.records?.push({ kind: "released", item });
+  keyspace.undo.journal?.records.push({ kind: "released", item });
   if (holder !== null && holder.holds > 1 && !operation.all) {
     keyspace.locks.holders.change(holder);
     holder.holds -= 1;

@@ -53,7 +53,7 @@ export class SequenceTable {
   readonly #tombstones: (Tombstones | undefined)[] = [];
   #tombstoneBytes = 0;
   /** The records to check when the operation ends. */
-  readonly #touched = new Set<SequenceRecord>();
+  readonly touched = new Set<SequenceRecord>();
   /** The ID of the acquisition whose request is being applied or granted. Empty if that request has no number. */
   running = "";
 
@@ -65,10 +65,6 @@ export class SequenceTable {
     this.#ledger = ledger;
     this.#host = host;
     this.#findLock = findLock;
-  }
-
-  get isSettled(): boolean {
-    return this.#touched.size === 0;
   }
 
   find(name: SequenceName): SequenceRecord | null {
@@ -95,7 +91,7 @@ export class SequenceTable {
     if (record.listedAs === "tombstone") this.#unlist(record);
     record.version += 1;
     this.#ledger.markDirty(record);
-    this.#touched.add(record);
+    this.touched.add(record);
   }
 
   /** Returns the acquisition's queued request, or null. */
@@ -149,13 +145,13 @@ export class SequenceTable {
   /** Call this when a hold or a wait of the owner ends. */
   touch(db: number, key: string, owner: string): void {
     if (this.all.size === 0) return;
-    for (const record of this.#activeOf(db, key, owner)) this.#touched.add(record);
+    for (const record of this.#activeOf(db, key, owner)) this.touched.add(record);
   }
 
   /** Call this when a database is flushed. */
   touchAll(db: number): void {
     for (const records of this.#active.of(db).byOwner.values()) {
-      for (const record of records) this.#touched.add(record);
+      for (const record of records) this.touched.add(record);
     }
   }
 
@@ -167,8 +163,8 @@ export class SequenceTable {
 
   /** Finishes an operation: drops the records that are no longer needed. */
   settle(): void {
-    if (this.#touched.size === 0) return;
-    for (const record of this.#touched) {
+    if (this.touched.size === 0) return;
+    for (const record of this.touched) {
       this.#dropEndedHolds(record);
       if (record.request !== 0 && this.waiterOf(record) === null) {
         this.change(record);
@@ -177,13 +173,13 @@ export class SequenceTable {
       if (record.isActive || record.deadlineMs !== 0) this.#list(record);
       else this.forget(record);
     }
-    this.#touched.clear();
+    this.touched.clear();
     this.#limitTombstones();
   }
 
   forget(record: SequenceRecord): void {
     this.#unlist(record);
-    this.#touched.delete(record);
+    this.touched.delete(record);
     this.all.delete(record.recordKey);
     this.bySlot.remove(record);
     this.#ledger.setDeadline(record, 0);

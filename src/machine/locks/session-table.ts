@@ -31,16 +31,11 @@ export class SessionTable {
   readonly #cachedNodes: SessionNodes[] = [];
   readonly #waiters = new RequestIndex<Waiter>();
   /** Sessions that may have lost their last holder or waiter. They are checked when the operation ends. */
-  readonly #idle = new Set<Session>();
+  readonly idle = new Set<Session>();
 
   constructor(ledger: LockLedger) {
     this.#ledger = ledger;
     this.lost = new LostSessions(ledger);
-  }
-
-  /** True if no session needs to be checked. */
-  get isSettled(): boolean {
-    return this.#idle.size === 0;
   }
 
   /** Returns null if the session has no holder or waiter in this group. */
@@ -101,7 +96,7 @@ export class SessionTable {
 
   /** Schedules the session for removal at the end of the operation, if it then has no holders or waiters. */
   checkIdle(session: Session): void {
-    this.#idle.add(session);
+    this.idle.add(session);
   }
 
   /** Sets the end of the session's grace period. 0 marks the session as connected. */
@@ -202,11 +197,11 @@ export class SessionTable {
 
   /** Removes the scheduled sessions that have no holders or waiters. */
   removeIdle(): void {
-    if (this.#idle.size === 0) return;
-    for (const session of this.#idle) {
+    if (this.idle.size === 0) return;
+    for (const session of this.idle) {
       if (session.waiters === null && session.holders === null) this.#forget(session);
     }
-    this.#idle.clear();
+    this.idle.clear();
   }
 
   /** Undoes {@link linkWaiter}. */

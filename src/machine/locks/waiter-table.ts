@@ -190,7 +190,7 @@ export class WaiterTable {
 
   /** Removes a waiter. Its locks are checked when the operation ends. */
   leave(waiter: Waiter): void {
-    assert(this.#host.undo.records === null, "no wait ends during a script");
+    assert(this.#host.undo.journal === null, "no wait ends during a script");
     for (const lock of locksOf(waiter)) {
       lock.queue?.remove(waiter);
       if (lock.next === waiter) lock.next = undefined;

@@ -22,7 +22,9 @@ export function defaultDatabaseEntries(map: ClusterMap, roster: Roster): string[
 }
 
 /** Returns the cluster that has the default databases, if this one is the restored copy of a cluster without them. */
-export function clusterOfDefaultDatabases({ replaces }: Roster): OtherCluster | undefined {
+export function clusterOfDefaultDatabases({
+  replaces,
+}: Pick<Roster, "replaces">): OtherCluster | undefined {
   const entry = replaces.find((one) => one.startsWith(PREFIX));
   if (entry === undefined) return undefined;
   const [cluster = "", plain = "", tls = ""] = entry.slice(PREFIX.length).split(" ");

@@ -43,13 +43,15 @@ export class Gates {
     const isUrgent = (request: Request): boolean =>
       !request.isRefused && this.#lookUp(request) === "holder";
     // In the fair queue, a shed command would wait as long as any other, and the backlog would never shrink.
-    const isShed = ({ isRefused, connection }: Request): boolean =>
-      isRefused && connection.input.overdue !== null;
+    const queue = (request: Request): Verdict =>
+      request.isRefused && request.connection.input.overdue !== null
+        ? null
+        : traffic.queue(request, isUrgent);
     this.#table = [
       ({ plan }) => (node.health.refusesRequests ? refusal(plan, DEGRADED, SHED_PLANS) : null),
       (request) => this.#ageLimit(request),
       (request) => traffic.rate(request),
-      (request) => (isShed(request) ? null : traffic.queue(request, isUrgent)),
+      queue,
       (request) => (node.history.gate.isClosed ? this.#history(request) : null),
       (request) => (node.mayBeFull ? this.#inFlight(request) : null),
     ];

@@ -70,7 +70,7 @@ export class TenantTraffic implements TenantMeter {
   /** The gate of a tenant's RATE. */
   rate(request: Request): Verdict {
     const { plan, connection } = request;
-    const { session, commandAtMs: nowMs } = connection;
+    const { session, input } = connection;
     const db = tenantOf(session.db);
     if (db === 0 || request.isRated || request.isRefused || UNQUEUED.has(plan.kind)) return null;
     request.isRated = true;
@@ -82,7 +82,7 @@ export class TenantTraffic implements TenantMeter {
     if (session.rated === "next") session.rated = "none";
     const usual = EXCESS[classOf(plan, session)];
     const excess = usual === "refuse" && isResent(request) ? "delay" : usual;
-    const waitMs = this.rates.request(db, limit.rate, excess, nowMs, isResent(request));
+    const waitMs = this.rates.request(db, limit.rate, excess, input.chunkAtMs, isResent(request));
     if (waitMs === 0) return null;
     if (excess === "refuse")
       return { kind: "reply", reply: tenantAboveRate(limit.name, limit.rate, waitMs) };
@@ -100,7 +100,8 @@ export class TenantTraffic implements TenantMeter {
   /** The gate of the fair queue. `isUrgent` is called only for a command that must wait. */
   queue(request: Request, isUrgent: (request: Request) => boolean): Verdict {
     const { plan, connection, wasHeld } = request;
-    const { session, input, lifecycle, commandAtMs: nowMs } = connection;
+    const { session, input, lifecycle } = connection;
+    const nowMs = input.chunkAtMs;
     const db = tenantOf(session.db);
     if ((db === 0 && !session.usesData) || UNQUEUED.has(plan.kind)) return null;
     if (nowMs - this.#readAtMs >= READ_MS) this.#readReports(nowMs, false);
@@ -188,9 +189,9 @@ export class TenantTraffic implements TenantMeter {
     return [...words.flat(), ...this.#rota.report()].join(" ");
   }
 
-  #flowOf({ plan, connection: { session, commandAtMs } }: Request, db: number): Flow {
+  #flowOf({ plan, connection: { session, input } }: Request, db: number): Flow {
     const flow = this.flows.get(db === 0 || session.isVisitor ? session.user : db);
-    if (plan.kind !== "reply" && this.flows.activate(flow, commandAtMs)) this.#tellSoon();
+    if (plan.kind !== "reply" && this.flows.activate(flow, input.chunkAtMs)) this.#tellSoon();
     return flow;
   }
 

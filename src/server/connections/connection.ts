@@ -195,11 +195,6 @@ export class Connection implements ReplyOwner, Subscriber, AnonymousClient {
     return this.lifecycle.hasLeft;
   }
 
-  /** The monotonic time at which the current command was read. */
-  get commandAtMs(): number {
-    return this.input.chunkAtMs;
-  }
-
   /** Replies to the current command immediately. */
   reply(reply: Reply, args: readonly string[]): void {
     const { stream } = this;

@@ -26,9 +26,8 @@ function dispatch(lines: readonly string[], changes: Partial<ServerPort>): strin
     warn: (text: string) => events.push(text),
   } as unknown as ConstructorParameters<typeof Dispatcher>[0]);
   const connection = {
-    input: { overdue: null },
+    input: { overdue: null, chunkAtMs: 0 },
     session: fakeSession(),
-    commandAtMs: 0,
     inOrder: (command: () => void) => command(),
     reply: (reply: Reply) => events.push(String(textOf(reply))),
     destroy: () => events.push("destroyed"),

@@ -128,9 +128,15 @@ export class QueueRun {
     this.sent.push(sent);
     const db = typeof load.flow === "number" ? FIRST_TENANT_DATABASE + load.flow : 0;
     const lifecycle = { isClosed: false, isEnding: false };
-    const input = { commandBytes: 0, isReadFirst: false, overdue: null, markOverdue: () => null };
+    const input = {
+      chunkAtMs: nowMs,
+      commandBytes: 0,
+      isReadFirst: false,
+      overdue: null,
+      markOverdue: () => null,
+    };
     const session = { db, user: String(load.flow), usesData: true, lastCommand };
-    const connection = { session, input, lifecycle, commandAtMs: nowMs } as unknown as Connection;
+    const connection = { session, input, lifecycle } as unknown as Connection;
     const next = (): void => this.#in(load.thinkMs ?? 0, () => this.#send(index, node));
     const start = (): void => {
       sent.startedMs = this.#events.nowMs;
