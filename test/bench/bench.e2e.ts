@@ -1,6 +1,7 @@
 /** Runs the short form of `npm run bench` from the command line. Performance is not checked. */
 // runner: release
 // runner: online (installs the packages of an earlier release)
+// runner: timed (on a starved machine, its nodes shed the load with TRYAGAIN)
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
