@@ -10,12 +10,14 @@ const DELAY_MS = { least: 10_000, most: { nearer: 20_000, equal: 60_000 } };
 const START_MS: Millis = 10_000;
 
 export class Return<Each extends Pick<NodeLink<LinkedStream>, "distance">> {
-  /** A switch disturbs nothing until the agent has had a stream. */
-  hasStreams = false;
+  /** The delays begin with the first stream or fault. Until then, a switch disturbs nothing and undoes no other. */
+  hasDelays = false;
   readonly #random: () => number;
   /** The current link, and those that the agent has left because of a fault. */
   readonly #used = new WeakSet<Each>();
   #startedAtMs: Millis | null = null;
+  /** The link that the agent uses unless a fault has made it leave. */
+  #expected: Each | null = null;
   #preferred: { readonly link: Each; readonly sinceMs: Millis; readonly share: number } | null =
     null;
 
@@ -36,6 +38,8 @@ export class Return<Each extends Pick<NodeLink<LinkedStream>, "distance">> {
     if (current === null) return null;
     this.#startedAtMs ??= nowMs;
     this.#used.add(current);
+    if (current !== (this.#expected ?? current)) this.hasDelays = true;
+    this.#expected = current;
     const here = current.distance;
     const link = firstPlausible(working, here.ms);
     if (link === undefined || link === current) return null;
@@ -47,8 +51,9 @@ export class Return<Each extends Pick<NodeLink<LinkedStream>, "distance">> {
     const { least, most } = DELAY_MS;
     const { sinceMs, share } = this.#preferred;
     const delayMs = least + share * (most[isNearer ? "nearer" : "equal"] - least);
-    if (this.hasStreams && !(isNearer && isStart) && nowMs - sinceMs < delayMs) return null;
+    if (this.hasDelays && !(isNearer && isStart) && nowMs - sinceMs < delayMs) return null;
     this.#used.delete(current);
+    this.#expected = link;
     return { link, reason: isNearer ? "that node is nearer" : "agents spread over the nodes" };
   }
 }

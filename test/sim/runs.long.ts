@@ -76,6 +76,10 @@ suite(
       ["new-7e1ab3eb-1607", "the search for a ticket is repeated after a handover"],
       ["new-77338fc2-238", "a watch ends within a second although its source of events is silent"],
       ["new-77338fc2-550", "a subscription outlasts a new group's election and a silent source"],
+      [
+        "new-c9ec3684-180",
+        "an agent without streams stays on the node that a fault has sent it to",
+      ],
     ] as const)
       test(title, async () => void (await passed("--agents=any", `--seed=${seed}`)));
 
