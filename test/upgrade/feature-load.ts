@@ -1,4 +1,4 @@
-/** A load that uses the additions of feature levels 2 to 5 and 13, and the queries that show what it has left. */
+/** A load that uses the additions of feature levels 2 to 5, 13 and 18, and the queries that show what it has left. */
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import type { Words } from "../support/moves.ts";
@@ -70,6 +70,7 @@ export class FeatureLoad {
     if (level >= 5) await this.#level5(client, name);
     if (level >= 13) await this.#fieldExpiry(client, name);
     if (level >= 13) await this.#meteredScripts(client, name);
+    if (level >= 18) await this.#renewalData(client, name);
   }
 
   async #usersAndTenants(client: RespClient, name: string): Promise<void> {
@@ -228,6 +229,14 @@ export class FeatureLoad {
       { words: ["HMGET", key, ...fields] },
       { words: ["EVAL_RO", leases, 1, key, ...fields] },
     );
+  }
+
+  /** The holder's data is part of the digest. The deletions and arrivals of level 18 need no load of their own. */
+  async #renewalData(client: RespClient, name: string): Promise<void> {
+    const key = `${name}:noted`;
+    await taken(client, "LOCK.ACQUIRE", key, "holder", LEASE_MS, "DATA", "first");
+    await taken(client, "LOCK.RENEW", key, "holder", LEASE_MS, "DATA", "second");
+    this.queries.push({ words: ["LOCK.TOKEN", key] });
   }
 
   /** Runs a script that finishes and one that is rolled back. Their steps become debts, which are part of the digest. */
