@@ -54,6 +54,10 @@ suite(
     ] as const)
       test(title, async () => void (await passed("--real-clients", `--seed=${seed}`)));
 
+    test("the value of an HSET is not taken for a rejected increment", async () => {
+      await passed("--seed=new-31d7d186-421");
+    });
+
     test("a node that restarts may end its bound locks before the session timeout", async () => {
       await passed("--seed=new-0fb2935b-279");
     });

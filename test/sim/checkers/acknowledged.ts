@@ -19,7 +19,8 @@ function identityOfOperation(operation: Operation): string | number | null {
     return first === undefined ? null : identityOfOperation(first);
   }
   if (operation.kind === "increment") return Number(operation.by);
-  if (operation.kind === "command") return Number(operation.args[3]);
+  if (operation.kind === "command")
+    return operation.args[0] === "HINCRBY" ? Number(operation.args[3]) : null;
   if (operation.kind === "expire") return `${operation.key}~${operation.expireMs}`;
   if (operation.kind === "lock-release") return `-${operation.owner}`;
   if (operation.kind === "lock-renew") return `~${operation.owner}/${operation.ttlMs}`;
