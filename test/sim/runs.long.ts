@@ -58,6 +58,10 @@ suite(
       await passed("--seed=new-31d7d186-421");
     });
 
+    test("a wait that times out while its late grant is being confirmed returns TRYAGAIN", async () => {
+      await passed("--short", "--placement=any", "--seed=new-31d7d186-114");
+    });
+
     test("a node that restarts may end its bound locks before the session timeout", async () => {
       await passed("--seed=new-0fb2935b-279");
     });
