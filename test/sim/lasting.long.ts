@@ -24,11 +24,16 @@ suite(
       });
     }
 
-    test("a pre-vote that a slow link has delayed for half a minute deposes no leader", () => {
-      const outcome = runOnce({ ...options("slow-4109"), given: { lasting: "any" } });
+    for (const [seed, title] of [
+      ["slow-4109", "a pre-vote that a slow link has delayed for half a minute deposes no leader"],
+      ["new-31d7d186-59", "a former leader does not take its own delay for that of its peers"],
+    ] as const) {
+      test(title, () => {
+        const outcome = runOnce({ ...options(seed), given: { lasting: "any" } });
 
-      assert.is(outcome.kind === "failed" ? outcome.reason : "", "");
-    });
+        assert.is(outcome.kind === "failed" ? outcome.reason : "", "");
+      });
+    }
   },
   { timeoutMs: 120_000 },
 );

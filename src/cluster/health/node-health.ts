@@ -90,7 +90,7 @@ export class NodeHealth {
       this.#probation.isOver(timestamps.sentMs);
     const undegraded = mayLead ? "healthy" : "probation";
     const state = this.#degradation === null ? undegraded : "degraded";
-    return { state, ...this.#vitals, ...timestamps };
+    return { state, ...this.#vitals, link: this.#meter.linkMsFor(peer), ...timestamps };
   }
 
   /** Call this on every tick, with the time of this node's last report. Returns true if the peers need a report at once. */

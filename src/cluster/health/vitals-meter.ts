@@ -51,14 +51,23 @@ export class VitalsMeter {
     this.#sampledMs = nowMs;
     this.#sampleBacklog();
     this.#stalledPercent += weight * (this.#stallSince(elapsedMs) - this.#stalledPercent);
-    const links = this.links();
-    const toMajority = links.slice(0, Math.floor(this.#context.members.length / 2));
     return {
       disk: this.#sources.disk.commitMs,
       cpu: this.#stalledPercent,
-      link: Math.max(toMajority.at(-1)?.ms ?? 0, ...links.map(({ node }) => this.#overdueMs(node))),
+      link: this.linkMsFor(this.#context.self),
       lag: this.#lagMs(nowMs),
     };
+  }
+
+  /**
+   * The `link` with which `reader` compares its own. A wait for the reader's report is left out: the reader would take its
+   * own delay for a sign that this node is equally slow.
+   */
+  linkMsFor(reader: NodeId): Millis {
+    const links = this.links();
+    const toMajority = links.slice(0, Math.floor(this.#context.members.length / 2));
+    const others = links.filter(({ node }) => node !== reader);
+    return Math.max(toMajority.at(-1)?.ms ?? 0, ...others.map(({ node }) => this.#overdueMs(node)));
   }
 
   /** Lists the measured links, fastest first. Reports share a connection with requests, so this includes queueing. */
