@@ -504,6 +504,31 @@ suite("router/lock-waits", (test) => {
     }
   });
 
+  test("a late reentrant grant returns UNKNOWN, because its withdrawal does not lower a hold count", () => {
+    const world = ClusterWorld.ready();
+    const [leader, , frozen] = byRole(world, 0);
+    const first = holder(world, leader, "0j");
+    told(world, first.ask(acquire("0k", "waiter", { reentrant: true })));
+    const terms = { reentrant: true, waitMs: 5_000, ttlMs: 4_000 };
+    const what = { group: 0, operation: acquireAll(["0j", "0k"], "waiter", terms) };
+    const answer = new LockAnswer();
+    frozen.core.locks.requests.ask(new LockClient(frozen).session, what, answer);
+    world.pass(200);
+    frozen.freeze();
+    first.release("0j", "holder");
+    world.pass(3_000);
+    frozen.thaw();
+    world.scheduler.settle();
+    world.cut(frozen.id);
+
+    assert.is(told(world, answer), "UNKNOWN");
+    world.heal();
+    atRest(world);
+    first.release("0k", "waiter");
+    world.pass(100);
+    assert.is(holderOf(world, "0k"), "waiter");
+  });
+
   test("an interrupted wait times out with UNKNOWN if its grant cannot be confirmed", () => {
     const answer = toldLate({}, "freeze", ({ request }) => {
       request?.interrupt(null);
