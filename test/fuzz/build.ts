@@ -18,12 +18,24 @@ export interface Patch {
 
 const CHECKSUMS = join(import.meta.dirname, "checksums.ts");
 
+/** The frozen machine is compiled at run time, and has checksum functions of its own. */
+const FROZEN_CHECKSUMS: Patch = {
+  file: "node/load-frozen.ts",
+  find: 'compileFunction(frozenSource().toString(), ["module"], { filename: NAME }).call(null, module);',
+  replace: `compileFunction(frozenSource() + "\\n({ crc32c, crc32cOfView } = checksums);", ["module", "checksums"],
+    { filename: NAME }).call(null, module, require("../base/encoding/crc32c.ts"));`,
+};
+
+function patched(text: string, path: string, patch?: Patch): string {
+  if (patch === undefined || path !== join(ROOT, "src", patch.file)) return text;
+  present(text.includes(patch.find) || null, `${patch.file} has ${patch.find}`);
+  return text.replace(patch.find, () => patch.replace);
+}
+
 /** Returns the path of the bundle. `directory` must be inside the checkout, so that the bundle finds its packages. */
 export async function buildTarget(name: string, directory: string, patch?: Patch): Promise<string> {
   const edit = (text: string, path: string): string => {
-    const isPatched = patch !== undefined && path === join(ROOT, "src", patch.file);
-    if (isPatched) present(text.includes(patch.find) || null, `${patch.file} has ${patch.find}`);
-    const source = isPatched ? text.replace(patch.find, () => patch.replace) : text;
+    const source = patched(patched(text, path, patch), path, FROZEN_CHECKSUMS);
     if (path === CHECKSUMS) return source;
     return source.replace(/"[./\w]*\/crc32c\.ts"/, `"${relative(dirname(path), CHECKSUMS)}"`);
   };

@@ -44,20 +44,23 @@ function restore(copy: ClusterCopy): void {
   for (const row of group.machine.checkpoints.take().changed) encodeStateRow(row);
 }
 
-export const fuzz: FuzzTarget["fuzz"] = (input) => {
-  unlessRejected([CopyError], () => {
-    const reader = new BackupReader(frozenMachines, HASHES);
-    reader.push(input);
-    const copy = reader.finish();
-    copySummary(copy);
-    restore(copy);
-  });
-};
+function read(input: Buffer): void {
+  const reader = new BackupReader(frozenMachines, HASHES);
+  reader.push(input);
+  const copy = reader.finish();
+  copySummary(copy);
+  restore(copy);
+}
+
+export const fuzz: FuzzTarget["fuzz"] = (input) => unlessRejected([CopyError], () => read(input));
 
 export const samples: FuzzTarget["samples"] = () => {
   const folders = join(ROOT, "test/upgrade/folders");
   const recorded = readdirSync(folders)
-    .filter((name) => /^level-(9|16)-.*\.backup$/.test(name))
+    .filter((name) => /^level-(9|16|18)-.*\.backup$/.test(name))
     .map((name) => readFileSync(join(folders, name)));
-  return fixedSamples([...goldenFiles(/^backup-/), ...recorded], fuzz);
+  const converted = fixedSamples([...goldenFiles(/^backup-/), ...recorded], read);
+  // The search would not get past the point at which a sample is rejected.
+  for (const sample of converted) read(sample);
+  return converted;
 };
