@@ -97,9 +97,11 @@ function finish(
   } catch (thrown) {
     throw damagedGroup(id, `it cannot be migrated (${String(thrown)})`);
   }
-  const { meta, rows: changes } = frozen.takeChanges(members);
-  const rows = RowBlocks.of(mergedRows(stored?.rows ?? [], changes), new ByteWriter());
-  return { appliedIndex, meta, rows, ...(level < REPLAY_FLOOR ? { oldLevel: level } : {}) };
+  return interpreting(() => {
+    const { meta, rows: changes } = frozen.takeChanges(members);
+    const rows = RowBlocks.of(mergedRows(stored?.rows ?? [], changes), new ByteWriter());
+    return { appliedIndex, meta, rows, ...(level < REPLAY_FLOOR ? { oldLevel: level } : {}) };
+  });
 }
 
 /** Returns the members of the checkpoint. */
