@@ -33,6 +33,7 @@ export class FuzzedCluster {
   static run(input: string, body: (cluster: FuzzedCluster) => void): void {
     const cluster = FuzzedCluster.#current ?? new FuzzedCluster();
     FuzzedCluster.#current = null;
+    if (/removenode/i.test(input)) cluster.node.expectRemovals();
     body(cluster);
     cluster.#inputs += 1;
     if (cluster.#inputs < INPUTS_PER_CLUSTER && !RECONFIGURES.test(input))

@@ -85,6 +85,11 @@ export class TestNode {
     this.events.runUntil(this.events.nowUs + ms * 1000);
   }
 
+  /** Tells the simulated network that a client may remove any node. It sees only the removals of its own operator. */
+  expectRemovals(): void {
+    for (const { id } of this.#cluster.nodes) this.#cluster.network.dismissed.add(id);
+  }
+
   freeze(ms: number): void {
     this.frontEnd.process.pause(ms * 1000);
   }
