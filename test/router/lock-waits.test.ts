@@ -504,29 +504,72 @@ suite("router/lock-waits", (test) => {
     }
   });
 
-  test("a late reentrant grant returns UNKNOWN, because its withdrawal does not lower a hold count", () => {
+  /** An owner that holds `0k` waits for `0j` and `0k`. No withdrawal lowers the hold count of `0k` after the grant. */
+  function reentering(): {
+    world: ClusterWorld;
+    node: TestNode;
+    answer: LockAnswer;
+    grant: () => void;
+    assertCounted: () => void;
+  } {
     const world = ClusterWorld.ready();
-    const [leader, , frozen] = byRole(world, 0);
+    const [leader, , node] = byRole(world, 0);
     const first = holder(world, leader, "0j");
     told(world, first.ask(acquire("0k", "waiter", { reentrant: true })));
     const terms = { reentrant: true, waitMs: 5_000, ttlMs: 4_000 };
-    const what = { group: 0, operation: acquireAll(["0j", "0k"], "waiter", terms) };
-    const answer = new LockAnswer();
-    frozen.core.locks.requests.ask(new LockClient(frozen).session, what, answer);
+    const answer = new LockClient(node).askAll(acquireAll(["0j", "0k"], "waiter", terms));
     world.pass(200);
-    frozen.freeze();
-    first.release("0j", "holder");
+    const assertCounted = (): void => {
+      atRest(world);
+      first.release("0k", "waiter");
+      world.pass(100);
+      assert.is(holderOf(world, "0k"), "waiter");
+    };
+    return { world, node, answer, grant: () => void first.release("0j", "holder"), assertCounted };
+  }
+
+  test("a late reentrant grant that cannot be confirmed returns UNKNOWN", () => {
+    const { world, node, answer, grant, assertCounted } = reentering();
+    node.freeze();
+    grant();
     world.pass(3_000);
-    frozen.thaw();
+    node.thaw();
     world.scheduler.settle();
-    world.cut(frozen.id);
+    world.cut(node.id);
 
     assert.is(told(world, answer), "UNKNOWN");
     world.heal();
-    atRest(world);
-    first.release("0k", "waiter");
-    world.pass(100);
-    assert.is(holderOf(world, "0k"), "waiter");
+    assertCounted();
+  });
+
+  for (const frozenMs of [4_300, 6_000]) {
+    test(`a reentrant grant of which only an earlier hold is left after ${frozenMs} ms returns UNKNOWN`, () => {
+      const { world, node, answer, grant, assertCounted } = reentering();
+      node.freeze();
+      grant();
+      world.pass(frozenMs);
+      node.thaw();
+
+      assert.is(told(world, answer), "UNKNOWN");
+      assertCounted();
+    });
+  }
+
+  test("a reentrant wait for several locks that is interrupted as it is granted returns UNKNOWN", () => {
+    const { world, answer, grant, assertCounted } = reentering();
+    grant();
+    answer.request?.interrupt(null);
+
+    assert.is(told(world, answer), "UNKNOWN");
+    assertCounted();
+  });
+
+  test("a reentrant wait for several locks returns nil when its time runs out", () => {
+    const { world, answer } = reentering();
+
+    world.answered(answer);
+
+    assert.equal(answer.replies, [null]);
   });
 
   test("an interrupted wait times out with UNKNOWN if its grant cannot be confirmed", () => {
