@@ -60,8 +60,8 @@ export class VitalsMeter {
   }
 
   /**
-   * The `link` with which `reader` compares its own. A wait for the reader's report is left out: the reader would take its
-   * own delay for a sign that this node is equally slow.
+   * The `link` with which `reader` compares its own. A wait for the reader's report counts only if this node needs the
+   * reader for a majority. The reader would otherwise take its own delay for a sign that this node is equally slow.
    */
   linkMsFor(reader: NodeId): Millis {
     const links = this.links();
