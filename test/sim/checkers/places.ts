@@ -90,7 +90,7 @@ export class Places implements Checker {
     const turn = before.places.find(hasTurn)?.session;
     if (places.some(({ session, phase }) => session === turn && phase === "idle"))
       this.#tally.add("turns missed");
-    // Allowed by fair-queueing.md: "Any request may overtake the place, so it is listed last."
+    // Allowed by fair-queueing.md: "Any request may overtake an idle place, so it is listed last."
     const first = places.find(({ phase }) => phase !== "idle");
     if (holder !== null || first === undefined) return;
     if (hasTurn(first) && first.remainingMs <= NX_TURN_MS_MAX + MOVES_MS) return;
