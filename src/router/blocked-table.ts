@@ -15,7 +15,6 @@ import type { Millis } from "../base/ids.ts";
 import { LOCK_REQUESTS_MAX, LOCK_WATCHERS_MAX } from "../base/limits.ts";
 import type { Scheduler } from "../base/ports.ts";
 import type { Reply } from "../base/reply.ts";
-import * as errors from "../group/error-replies.ts";
 import { isTenantDatabase } from "../machine/namespace.ts";
 import type { BlockedRequest } from "./blocked-request.ts";
 
@@ -23,6 +22,8 @@ export interface Wait extends BlockedRequest, HeapItem {
   /** Unique within one run of this node. */
   readonly number: number;
   readonly deadlineTick: number;
+  /** Replies without waiting for the group, in the last step of a shutdown. */
+  dismiss(): void;
 }
 
 /** The cleanup functions of a blocked LOCK.WATCH or LOCK.TICKET. */
@@ -121,7 +122,7 @@ export class BlockedTable<W extends Wait = Wait> {
 
   /** The last step of a shutdown: tells the clients that still wait to retry on another node. */
   dismissWaits(): void {
-    for (const wait of [...this.#waits.values()]) wait.replyToClient(errors.WAIT_STOPPED);
+    for (const wait of [...this.#waits.values()]) wait.dismiss();
   }
 
   #countPoll(db: number, change: number): void {

@@ -564,6 +564,36 @@ suite("router/lock-waits", (test) => {
     assertCounted();
   });
 
+  test("a stopping node that cannot cancel a reentrant wait for several locks returns UNKNOWN", () => {
+    const { world, node, answer, grant } = reentering();
+    world.cut(node.id);
+    grant();
+    node.core.locks.stop(() => undefined);
+
+    assert.is(told(world, answer), "UNKNOWN");
+  });
+
+  test("a stopping node returns UNKNOWN for a re-entry whose reply is lost", () => {
+    const world = ClusterWorld.ready();
+    const [, , node] = byRole(world, 0);
+    const answer = holder(world, node, "0k").ask(acquire("0k", "holder", { reentrant: true }));
+    world.pass(2);
+    world.cut(node.id);
+    node.core.locks.stop(() => undefined);
+
+    assert.is(told(world, answer), "UNKNOWN");
+  });
+
+  test("a reentrant wait for one lock that is interrupted in the queue returns nil", () => {
+    const world = ClusterWorld.ready();
+    const [leader, , node] = byRole(world, 0);
+    holder(world, leader, "0k");
+    const answer = new LockClient(node).ask(acquire("0k", "waiter", { reentrant: true }));
+    answer.request?.interrupt(null);
+
+    assert.is(told(world, answer), "nil");
+  });
+
   test("a reentrant wait for several locks returns nil when its time runs out", () => {
     const { world, answer } = reentering();
 
