@@ -102,11 +102,11 @@ export class GroupContents {
 }
 
 /** Throws {@link CopyError} if this release cannot interpret data of the feature level. */
-export function checkLevel(level: number): void {
-  if (level <= FEATURE_LEVEL) return;
+export function checkLevel(level: number, supported = FEATURE_LEVEL): void {
+  if (level <= supported) return;
   throw new CopyError(
     `the data is from a newer release: it has feature level ${level}, and this release of ` +
-      `Paxlock supports levels up to ${FEATURE_LEVEL}; use the release that wrote it, or a later one`,
+      `Paxlock supports levels up to ${supported}; use the release that wrote it, or a later one`,
   );
 }
 

@@ -24,6 +24,8 @@ export interface StoredGroup {
   /** Returns the entry at a log index after the checkpoint. */
   readonly valueAt: (index: LogIndex) => Uint8Array;
   readonly last: LogIndex;
+  /** See `MachineOptions.featureLevel`. */
+  readonly featureLevel?: number;
 }
 
 export interface Migrated {
@@ -56,7 +58,7 @@ export function migrate(group: StoredGroup): Migrated {
   let members = stored === null ? [] : interpreting(() => restore(frozen, id, stored));
   for (let index = (stored?.appliedIndex ?? 0) + 1; index <= last; index += 1) {
     const value = valueAt(index);
-    checkLevel(featureLevelOf(value));
+    checkLevel(featureLevelOf(value), group.featureLevel);
     const changed = isMembersValue(value) ? decodeMembers(value) : null;
     if (changed === null && frozen.contradicts(value))
       return { checkpoint: finish(group, frozen, index - 1, members), failure: null };

@@ -41,7 +41,7 @@ export function replay(job: Replay): Replayed {
   for (let index = machine.appliedIndex + 1; index <= last; index += 1) {
     const value = valueAt(index);
     const level = featureLevelOf(value);
-    checkLevel(level);
+    checkLevel(level, machine.featureLevel);
     if (value.length > 0 && Math.max(machine.level, level) < REPLAY_FLOOR) return replayOld(job);
     const changed = isMembersValue(value) ? decodeMembers(value) : null;
     const entry = value.length === 0 || changed !== null ? machine.gapEntry() : decodeEntry(value);
@@ -106,7 +106,7 @@ function restore(machine: Machine, id: GroupId, stored: Checkpoint): readonly Me
   const damaged = (reason: string): CopyError => damagedGroup(id, reason);
   const meta = decodeGroupMeta(stored.meta);
   if (meta === null) throw damaged("its metadata cannot be read");
-  checkLevel(meta.machine.level);
+  checkLevel(meta.machine.level, machine.featureLevel);
   machine.checkpoints.restoreMeta(meta.machine);
   for (const { row, bytes } of stored.rows) {
     const decoded = bytes === null ? null : decodeStateRow(bytes);

@@ -139,7 +139,7 @@ export class AbandonedReplicas {
   }
 
   /** Builds the state again from the checkpoint. Returns undefined if the checkpoint is unreadable. */
-  #replay({ id, paxos }: GroupReplica, last: LogIndex): Replayed | undefined {
+  #replay({ id, paxos, machine }: GroupReplica, last: LogIndex): Replayed | undefined {
     const { storage, newMachine } = this.#replica.options;
     const valueAt = (at: LogIndex): Uint8Array =>
       present(paxos.acceptedAt(at), "the log after the checkpoint is kept");
@@ -147,7 +147,8 @@ export class AbandonedReplicas {
       const view = storage.openSnapshot(id);
       const stored = view === null ? null : readCheckpoint(view);
       const newFrozen = () => this.#replica.newFrozen(id);
-      return replay({ id, newMachine, newFrozen, stored, valueAt, last });
+      const { featureLevel } = machine;
+      return replay({ id, newMachine, newFrozen, stored, valueAt, last, featureLevel });
     } catch (thrown) {
       if (!(thrown instanceof ReadFailure)) throw thrown;
       return undefined;

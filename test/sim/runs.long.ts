@@ -62,6 +62,10 @@ suite(
       await passed("--short", "--placement=any", "--seed=new-31d7d186-114");
     });
 
+    test("a node of a newer release replays an abandoned replica up to its own feature level", async () => {
+      await passed("--short", "--recovery=any", "--seed=new-6c07723f-403");
+    });
+
     test("a node that restarts may end its bound locks before the session timeout", async () => {
       await passed("--seed=new-0fb2935b-279");
     });
