@@ -3,6 +3,7 @@
 import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";
+import { UNBLOCKED } from "../../src/server/error-replies.ts";
 import { suite } from "../support/suite.ts";
 import type { TestNode } from "../replica/cluster-world.ts";
 import { ClusterWorld } from "../replica/cluster-world.ts";
@@ -582,6 +583,57 @@ suite("router/lock-waits", (test) => {
     node.core.locks.stop(() => undefined);
 
     assert.is(told(world, answer), "UNKNOWN");
+  });
+
+  /** A node that is cut off still sees a request as queued after its grant. A retry would count a second hold. */
+  function grantedUnseen(more = {}): {
+    world: ClusterWorld;
+    node: TestNode;
+    answer: LockAnswer;
+  } {
+    const world = ClusterWorld.ready();
+    const [leader, , node] = byRole(world, 0);
+    const first = holder(world, leader, "0k");
+    const terms = { reentrant: true, waitMs: 1_000, ...more };
+    const answer = new LockClient(node).ask(acquire("0k", "waiter", terms));
+    world.pass(200);
+    world.cut(node.id);
+    first.release("0k", "holder");
+    world.pass(100);
+    assert.is(holderOf(world, "0k"), "waiter");
+    return { world, node, answer };
+  }
+
+  test("a stopping node that cannot cancel a reentrant wait for one lock returns UNKNOWN", () => {
+    const { world, node, answer } = grantedUnseen();
+    node.core.locks.stop(() => undefined);
+
+    assert.is(told(world, answer), "UNKNOWN");
+  });
+
+  test("a stopping node returns TRYAGAIN for such a wait with SEQ, whose retry counts once", () => {
+    const { world, node, answer } = grantedUnseen({ sequence: { id: "a", number: 1 } });
+    node.core.locks.stop(() => undefined);
+
+    assert.is(told(world, answer), "TRYAGAIN");
+  });
+
+  test("a reentrant wait whose interruption does not reach the group returns UNKNOWN", () => {
+    const { world, answer } = grantedUnseen();
+    answer.request?.interrupt(UNBLOCKED);
+
+    assert.is(told(world, answer), "UNKNOWN");
+  });
+
+  test("a stopping node that cancels a reentrant wait in the queue returns TRYAGAIN", () => {
+    const world = ClusterWorld.ready();
+    const [leader, , node] = byRole(world, 0);
+    holder(world, leader, "0k");
+    const answer = new LockClient(node).ask(acquire("0k", "waiter", { reentrant: true }));
+    world.pass(200);
+    node.core.locks.stop(() => undefined);
+
+    assert.is(told(world, answer), "TRYAGAIN");
   });
 
   test("a reentrant wait for one lock that is interrupted in the queue returns nil", () => {
