@@ -78,6 +78,8 @@ export interface HostedGroup {
   someQueuedLocks(): readonly LockName[];
   /** Starts a leadership transfer. Returns false if `to` cannot take over now. */
   handOver(to: NodeId): boolean;
+  /** Completes the current leadership transfer, if any, without waiting for the pending proposals. */
+  hurryHandover(): void;
   /** Sets whether the leader sends proposals to only a majority at first. */
   useFastestMajority(isOn: boolean): void;
   /** Starts a membership change. Returns null, or the reason why the change was rejected. */

@@ -541,6 +541,14 @@ export class PaxosGroup {
     return true;
   }
 
+  /**
+   * Completes the current leadership transfer, if any, without waiting for the pending proposals. The successor
+   * recovers them as after any other election [P5].
+   */
+  hurryHandover(): void {
+    this.#finishHandover(false);
+  }
+
   /** Returns all effects since the previous call, in order. */
   takeEffects(): readonly Effect[] {
     return this.#outbox.take();
@@ -845,11 +853,11 @@ export class PaxosGroup {
     this.#catchUp.heard(leader, chosen);
   }
 
-  #finishHandover(): void {
+  #finishHandover(mustApplyAll = true): void {
     if (this.#state.kind !== "leader") return;
     const { leadership } = this.#state;
     const to = leadership.handoverTo;
-    if (to === null || !leadership.readyToHandOver) return;
+    if (to === null || (mustApplyAll && !leadership.readyToHandOver)) return;
     this.#successor = to;
     // Step down, and so stop relying on the lease, before notifying the successor.
     this.#follow(leadership.ballot, null);

@@ -40,7 +40,7 @@ interface Change {
   index: LogIndex;
 }
 
-/** A leadership transfer in progress. The handover message is sent once all pending proposals are applied. */
+/** A leadership transfer in progress. The handover message normally waits until all pending proposals are applied. */
 interface Handover {
   readonly to: NodeId;
   readonly sinceTick: number;

@@ -586,6 +586,24 @@ suite("paxos/group: handover", (test) => {
     assert.is(alone.handOver(2), false);
   });
 
+  test("a hurried leadership transfer does not wait for pending proposals", () => {
+    const node = leader();
+    node.propose(value("x"));
+    node.hurryHandover();
+    assert.ok(node.isLeader, "no transfer has begun");
+    node.handOver(2);
+    node.takeEffects();
+
+    node.hurryHandover();
+
+    assert.not.ok(node.isLeader);
+    const sent = node.takeEffects().filter(({ kind }) => kind === "send");
+    assert.equal(
+      sent.map(({ to, message }) => [to, message]),
+      [[2, { kind: "handover", ballot: B11 }]],
+    );
+  });
+
   test("a leadership transfer is abandoned if pending proposals outlast an election timeout", () => {
     const node = leader();
     node.propose(value("x"));

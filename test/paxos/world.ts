@@ -719,6 +719,7 @@ export class World {
     for (const node of this.#nodes) {
       if (node.group?.isLeader !== true || node.pausedUntilMs > this.#nowMs) continue;
       if (node.group.handOver(this.#faults.pick(this.#nodes).id)) this.tally.handovers += 1;
+      if (this.tally.handovers % 3 === 2) node.group.hurryHandover();
       this.#runEffects(node);
     }
   }

@@ -165,7 +165,7 @@ export class LeadershipPolicy {
     }
     if (this.#context.health.degradation !== null) {
       for (const group of this.#context.hosted)
-        if (group.leads && this.#worksWithoutSelf(group)) this.giveUp(group);
+        if (group.leads && this.#worksWithoutSelf(group)) this.#giveUpDegraded(group);
       return;
     }
     // After a short outage, a leader is often elected again.
@@ -199,6 +199,22 @@ export class LeadershipPolicy {
     return kept
       .filter((group) => this.#handbackTargets(group, spread).length > 0)
       .map(({ id }) => id);
+  }
+
+  /**
+   * Behind a growing queue, a leader still hears its followers, but never finishes its pending proposals in the time
+   * that a transfer may take. Their requests are about to time out anyway, so the transfer does not wait for them.
+   */
+  #giveUpDegraded(group: HostedGroup): void {
+    const { self, timings } = this.#context;
+    this.giveUp(group);
+    const voters = votersOf(group);
+    const prompt = voters.filter(
+      (node) => node === self || group.progress.delayMsOf(node) <= timings.requestTimeoutMs / 2,
+    );
+    if (2 * prompt.length > voters.length) return;
+    group.hurryHandover();
+    this.#context.wake(group.id);
   }
 
   /**
