@@ -24,13 +24,14 @@ suite(
       });
     }
 
-    for (const [seed, title] of [
+    for (const [seed, title, lasting = "any"] of [
       ["slow-4109", "a pre-vote that a slow link has delayed for half a minute deposes no leader"],
       ["new-31d7d186-59", "a former leader does not take its own delay for that of its peers"],
       ["new-8af51f5b-90", "a leader that only receives slowly gives up its group"],
+      ["sweep-362", "old reports of degraded peers do not keep a failing node ready", "link"],
     ] as const) {
       test(title, () => {
-        const outcome = runOnce({ ...options(seed), given: { lasting: "any" } });
+        const outcome = runOnce({ ...options(seed), given: { lasting } });
 
         assert.is(outcome.kind === "failed" ? outcome.reason : "", "");
       });

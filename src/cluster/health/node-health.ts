@@ -158,7 +158,10 @@ export class NodeHealth {
     const cause = this.#causes.find(({ fault }) => fault.isOn)?.cause;
     if (cause === undefined) return null;
     const canServe = !this.#cannotFollow.isOn && !this.#isOverdue(nowMs);
-    const hasAlternative = peers.some(({ state }) => state !== "degraded");
+    // A leader's slow links degrade its followers too, and delay the news of their recovery.
+    const areReportsOld = (this.#meter.links()[0]?.ms ?? 0) > timings.requestTimeoutMs / 2;
+    const hasAlternative =
+      peers.some(({ state }) => state !== "degraded") || (areReportsOld && this.#isOverdue(nowMs));
     return { cause, detail: this.#details.get(cause) ?? "", isReady: canServe || !hasAlternative };
   }
 
