@@ -597,7 +597,7 @@ suite("paxos/group: handover", (test) => {
     node.hurryHandover();
 
     assert.not.ok(node.isLeader);
-    const sent = node.takeEffects().filter(({ kind }) => kind === "send");
+    const sent = node.takeEffects().filter((effect) => effect.kind === "send");
     assert.equal(
       sent.map(({ to, message }) => [to, message]),
       [[2, { kind: "handover", ballot: B11 }]],
