@@ -275,11 +275,12 @@ async function loseAllVolumes(locks: Namespace, values: string): Promise<void> {
   assert.is(await locks.sh("kubectl exec paxlock-1 -- ls"), "join-request\nlost+found\n");
 }
 
+/** Restores the newest backup. The CronJob adds one if its scheduled time falls within the test. */
 async function restore(locks: Namespace): Promise<void> {
   const blocks = ["helm upgrade .*replicas=0", "kubectl delete pvc -l"].map((first) =>
     commands("backup.md", first).replaceAll(
       "FILE",
-      "$(kubectl exec deploy/paxlock-restore -- ls | grep backup)",
+      "$(kubectl exec deploy/paxlock-restore -- ls | grep backup | tail -n 1)",
     ),
   );
   await locks.sh(blocks.join(""));
