@@ -6,6 +6,8 @@ export const TENANTS = ["growing", "steady"] as const;
 export interface Period {
   readonly phase: string;
   readonly seconds: number;
+  /** The growing tenant's acquisitions that an overload rejected. */
+  readonly rejected: number;
   /** Pairs per second and the p99 of acquisitions, in the order of {@link TENANTS}. */
   readonly tenants: readonly { readonly rate: number; readonly p99Ms: number }[];
 }
@@ -17,11 +19,17 @@ export interface GrowthReport {
 
 export function growthTable(phases: readonly Period[]): Table {
   return {
-    head: ["phase", "duration", ...TENANTS.flatMap((name) => [`${name} tenant, pairs/s`, "p99"])],
-    rows: phases.map(({ phase, seconds, tenants }) => [
+    head: [
+      "phase",
+      "duration",
+      ...TENANTS.flatMap((name) => [`${name} tenant, pairs/s`, "p99"]),
+      "rejected",
+    ],
+    rows: phases.map(({ phase, seconds, rejected, tenants }) => [
       phase,
       `${Math.round(seconds)} s`,
       ...tenants.flatMap(({ rate, p99Ms }) => [rounded(Math.round(rate)), `${rounded(p99Ms)} ms`]),
+      rounded(rejected),
     ]),
   };
 }

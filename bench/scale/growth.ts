@@ -47,7 +47,7 @@ export async function measureGrowth(run: CapacityRun): Promise<GrowthReport> {
         ),
       );
     await withHeldLocks("SET", "me", "NX", "PX", "3600000");
-    const growing = new Load({ route: routers[0].route, workers: WORKERS });
+    const growing = new Load({ route: routers[0].route, workers: WORKERS, overloads: !run.short });
     const steady = new Load({ route: routers[1].route, workers: WORKERS, rate: STEADY_RATE });
     const loads = [growing, steady];
     await sleep(phaseMs);
@@ -96,7 +96,7 @@ export async function measureGrowth(run: CapacityRun): Promise<GrowthReport> {
     const failures = loads.flatMap((load) => load.failures);
     if (failures.length + lostLocks > 0)
       throw new Error(
-        `${lostLocks} locks were lost, and ${failures.length} requests failed: ${failures[0] ?? ""}`,
+        `${lostLocks} locks were lost, and ${failures.length} requests failed: ${[...new Set(failures)].slice(0, 5).join("; ")}`,
       );
     return { phases, samples };
   });
@@ -138,5 +138,6 @@ function periodOf(phase: string, taken: readonly (readonly Counts[])[]): Period 
       p99Ms: timesMs.length === 0 ? 1000 * seconds : quantile(timesMs, 0.99),
     };
   });
-  return { phase, seconds, tenants };
+  const rejected = taken.flat().reduce((sum, counts) => sum + counts.rejected, 0);
+  return { phase, seconds, rejected, tenants };
 }

@@ -11,6 +11,7 @@ export const UNLOCK =
 const SET = "*6\r\n$3\r\nSET\r\n";
 const SET_OPTIONS = "$2\r\nme\r\n$2\r\nNX\r\n$2\r\nPX\r\n$5\r\n60000\r\n";
 const EVALSHA = `*5\r\n$7\r\nEVALSHA\r\n$40\r\n${createHash("sha1").update(UNLOCK).digest("hex")}\r\n$1\r\n1\r\n`;
+const OVERLOADED = "-TRYAGAIN this node is overloaded";
 const TICK_MS = 2;
 
 let keys = 0;
@@ -70,12 +71,16 @@ export interface Demand {
   readonly workers: number;
   /** Pairs per second. One that finds no free worker is skipped. @default as many as possible */
   readonly rate?: number;
+  /** The demand exceeds the capacity on purpose, so an acquisition that an overload rejects is not a failure. */
+  readonly overloads?: boolean;
 }
 
 export interface Counts {
   readonly seconds: number;
   readonly pairs: number;
-  /** The latencies of acquisitions. */
+  /** See {@link Demand.overloads}. */
+  readonly rejected: number;
+  /** The latencies of the acquisitions that were not rejected. */
   readonly timesMs: readonly number[];
 }
 
@@ -84,7 +89,7 @@ export class Load {
   /** The replies to failed requests. */
   readonly failures: string[] = [];
   readonly #timer = setInterval(() => this.#tick(), TICK_MS);
-  #counts = { sinceMs: performance.now(), pairs: 0, timesMs: [] as number[] };
+  #counts = { sinceMs: performance.now(), pairs: 0, rejected: 0, timesMs: [] as number[] };
   #tickedAtMs = performance.now();
   #due = 0;
   #busy = 0;
@@ -97,7 +102,7 @@ export class Load {
   /** Returns the results since the last call. */
   take(): Counts {
     const { sinceMs, ...counts } = this.#counts;
-    this.#counts = { sinceMs: performance.now(), pairs: 0, timesMs: [] };
+    this.#counts = { sinceMs: performance.now(), pairs: 0, rejected: 0, timesMs: [] };
     return { seconds: (this.#counts.sinceMs - sinceMs) / 1000, ...counts };
   }
 
@@ -127,6 +132,11 @@ export class Load {
     const sentMs = performance.now();
     this.#busy += 1;
     line.send(SET + encoded + SET_OPTIONS, (reply) => {
+      if (this.demand.overloads === true && reply.startsWith(OVERLOADED)) {
+        this.#counts.rejected += 1;
+        this.#free();
+        return;
+      }
       this.#counts.timesMs.push(performance.now() - sentMs);
       if (reply === "+OK") line.send(`${EVALSHA}${encoded}$2\r\nme\r\n`, this.#finish);
       else this.#finish(reply);
@@ -136,9 +146,13 @@ export class Load {
   readonly #finish = (reply: string): void => {
     if (reply === ":1") this.#counts.pairs += 1;
     else this.failures.push(reply);
+    this.#free();
+  };
+
+  #free(): void {
     this.#busy -= 1;
     this.#startDue();
-  };
+  }
 }
 
 export function inOrder(lines: readonly Line[]): Route {
