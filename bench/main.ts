@@ -217,7 +217,7 @@ async function runSection(
       break;
     case "growth":
       report.growth = await measureGrowth({ directory, rounds, short, progress });
-      show("Growth without a failed request or a lost lock", growthTable(report.growth.phases));
+      show("Growth under load", growthTable(report.growth.phases));
       if (options.svg !== null) writeFileSync(options.svg, growthSvg(report.growth));
       break;
     case "peak":

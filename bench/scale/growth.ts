@@ -47,7 +47,11 @@ export async function measureGrowth(run: CapacityRun): Promise<GrowthReport> {
         ),
       );
     await withHeldLocks("SET", "me", "NX", "PX", "3600000");
-    const growing = new Load({ route: routers[0].route, workers: WORKERS, overloads: !run.short });
+    const growing = new Load({
+      route: routers[0].route,
+      workers: WORKERS,
+      mayOverload: !run.short,
+    });
     const steady = new Load({ route: routers[1].route, workers: WORKERS, rate: STEADY_RATE });
     const loads = [growing, steady];
     await sleep(phaseMs);

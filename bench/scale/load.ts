@@ -71,14 +71,14 @@ export interface Demand {
   readonly workers: number;
   /** Pairs per second. One that finds no free worker is skipped. @default as many as possible */
   readonly rate?: number;
-  /** The demand exceeds the capacity on purpose, so an acquisition that an overload rejects is not a failure. */
-  readonly overloads?: boolean;
+  /** Without a `rate`, an acquisition that an overload rejects is counted, and is not a failure. */
+  readonly mayOverload?: boolean;
 }
 
 export interface Counts {
   readonly seconds: number;
   readonly pairs: number;
-  /** See {@link Demand.overloads}. */
+  /** See {@link Demand.mayOverload}. */
   readonly rejected: number;
   /** The latencies of the acquisitions that were not rejected. */
   readonly timesMs: readonly number[];
@@ -124,7 +124,7 @@ export class Load {
   }
 
   #start(): void {
-    const { route } = this.demand;
+    const { route, rate = Infinity, mayOverload = false } = this.demand;
     const key = `lock:${keys++}`;
     const line = route(key, this.#started++);
     if (line === undefined) throw new Error(`no node serves ${key}`);
@@ -132,7 +132,7 @@ export class Load {
     const sentMs = performance.now();
     this.#busy += 1;
     line.send(SET + encoded + SET_OPTIONS, (reply) => {
-      if (this.demand.overloads === true && reply.startsWith(OVERLOADED)) {
+      if (mayOverload && rate === Infinity && reply.startsWith(OVERLOADED)) {
         this.#counts.rejected += 1;
         this.#free();
         return;
