@@ -29,4 +29,5 @@ export const RELEASES: readonly Release[] = [
   { version: "0.13.0", featureLevel: 16, directoryFormat: 5 },
   { version: "0.14.0", featureLevel: 17, directoryFormat: 5 },
   { version: "0.15.0", featureLevel: 18, directoryFormat: 5 },
+  { version: "0.16.0", featureLevel: 19, directoryFormat: 5 },
 ];

@@ -21,7 +21,7 @@ import (
 )
 
 // Version is the Paxlock release that this module belongs to.
-const Version = "0.15.0"
+const Version = "0.16.0"
 
 const closeTime = 10 * time.Second
 

@@ -3,7 +3,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>paxlock</groupId>
   <artifactId>paxlock-client</artifactId>
-  <version>0.15.0</version>
+  <version>0.16.0</version>
   <name>Paxlock client</name>
   <description>The Java client of the Paxlock lock server.</description>
 
