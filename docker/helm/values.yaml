@@ -2,7 +2,7 @@
 
 image:
   repository: paxlock
-  # Empty: the chart's appVersion. The chart needs 0.15.0 or later.
+  # Empty: the chart's appVersion. The chart needs 0.16.0 or later.
   tag: ""
   pullPolicy: IfNotPresent
   # The names of Secrets.

@@ -25,19 +25,16 @@ export const LINK_ACCEPTED = "+OK\r\n";
  * lower revision of the two. A frame, field, flag or enum value may be sent only if that has it, because decoders are
  * strict.
  */
-export const LEAST_REVISION = 4;
+export const LEAST_REVISION = 5;
 
 export const LATEST_REVISION = 5;
-
-/** The first revision that has {@link ReportFrame.clientLogins}. */
-export const CLIENT_LOGINS_REVISION = 5;
 
 /** The application's logins in one report, and the size of each. A node accepts a report without a login. */
 export const CLIENT_LOGINS_MAX = 16;
 export const CLIENT_LOGIN_BYTES_MAX = 1024;
 
 /** The first release that has {@link LEAST_REVISION}. */
-export const LEAST_RELEASE = "0.14.0";
+export const LEAST_RELEASE = "0.15.0";
 
 /** The largest payload of a `data` frame. */
 export const DATA_BYTES_MAX = 32 * 1024;
@@ -450,7 +447,7 @@ function writeOpen(writer: ByteWriter, frame: OpenFrame): void {
   writer.varint(frame.history.tiedThrough);
   writer.varint(frame.history.waitedMs);
   writer.varint(frame.history.attempt);
-  // See `readOpen`.
+  // An unused field.
   writer.varint(0);
   if (frame.mayOverflow === true) writer.u8(1);
 }
@@ -598,9 +595,9 @@ function readOpen(reader: ByteReader, handle: number): OpenFrame | null {
     resentThrough: reader.varint(),
     history: { tiedThrough: reader.varint(), waitedMs: reader.varint(), attempt: reader.varint() },
   };
-  const { id, port, state, restart, answered, resentThrough, history } = frame;
-  // An agent of 0.14.0 names the commands that a node may have started without any barrier. Ties have the same effect.
-  history.tiedThrough = Math.max(history.tiedThrough, Math.min(reader.varint(), resentThrough));
+  const { id, port, state, restart, answered, resentThrough } = frame;
+  // An unused field.
+  reader.varint();
   const mayOverflow = reader.remaining > 0 && readFlag(reader);
   // Offsets must remain exact integers while the stream grows.
   const isOrdered = restart <= answered && answered <= resentThrough && resentThrough <= 2 ** 52;

@@ -7,7 +7,7 @@ const NAME = /^(?:[\w-]*?(?:requirepass|password|(?:master|primary)auth|file[-_]
 
 const NAME_LENGTH_MAX = 100;
 
-/** The options of the previous release that no longer exist, with the remedy. */
+/** The options of earlier releases that no longer exist, with the remedy. */
 const REMOVED = new Map([
   ["hold-feature-level", "run PAXOS.UPGRADE HOLD before an upgrade that must stay reversible"],
   ["redlock-quorum", "the first vote on a Redlock port takes the lock"],

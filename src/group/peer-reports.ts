@@ -32,7 +32,7 @@ export interface NodeReport {
   readonly hasLinks: boolean;
   /** The node's memory limit for keys and values. */
   readonly stateBytesMax: number;
-  /** The node's `--session-grace`. Undefined if its release is below the feature level `reportedGrace`. */
+  /** The node's `--session-grace`. */
   readonly sessionGraceMs?: Millis | undefined;
   /** The request rates of tenants, encoded by `server/tenants/tenant-rates.ts`. */
   readonly tenantDemand: string;

@@ -105,7 +105,7 @@ function combine(
     totals.connections += after.connections;
     totals.stateBytes = Math.max(totals.stateBytes, after.stateBytes);
     addIncrease(acquires, before.acquireTimes, after.acquireTimes);
-    waits.add(Durations.between(before.waits ?? [], after.waits ?? []));
+    waits.add(Durations.between(before.waits, after.waits));
   }
   return {
     ...totals,

@@ -14,11 +14,10 @@
  */
 import { gather } from "../base/scheduling/gather.ts";
 import type { GroupId, Millis } from "../base/ids.ts";
-import { LOCK_REQUESTS_MAX, UNREPORTED_SESSION_GRACE_MS } from "../base/limits.ts";
+import { LOCK_REQUESTS_MAX } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
 import type { Group } from "../group/group.ts";
-import { FEATURES } from "../machine/feature-level.ts";
 import { attachmentOf, clearLossOperation } from "../machine/locks/lost-sessions.ts";
 import { nxSessionId } from "../machine/locks/polling/nx-request.ts";
 import { isStreamSession } from "../machine/locks/stream-session.ts";
@@ -48,11 +47,8 @@ export class LockSessions {
   /** [L19] The grace period on which a client may rely. Any node may end a session, and uses its own setting for that. */
   get promisedGraceMs(): Millis {
     const { members, reports, timings } = this.#context;
-    // Below that level, a node may have, or return to, a release that does not report its setting.
-    const doAllReport = this.#context.group(0).summary.level >= FEATURES.reportedGrace;
     return Math.min(
       timings.sessionGraceMs,
-      doAllReport ? Infinity : UNREPORTED_SESSION_GRACE_MS,
       ...members.map(({ id }) => reports.of(id)?.sessionGraceMs ?? Infinity),
     );
   }

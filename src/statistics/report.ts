@@ -25,11 +25,11 @@ export interface PatternCounts<Counted extends TallyData = Tally> {
   readonly pattern: string | null;
   readonly recent: Counted;
   readonly hour: Counted;
-  /** The most contended locks, worst first. The previous release reports neither this nor the following fields. */
-  readonly locks?: readonly LockReport[];
+  /** The most contended locks, worst first. */
+  readonly locks: readonly LockReport[];
   readonly examples?: Examples | undefined;
   /** See `PatternRow.isMerged`. */
-  readonly isMerged?: boolean;
+  readonly isMerged: boolean;
 }
 
 export interface ClusterStatistics {
@@ -75,8 +75,10 @@ export function countsOf(collector: CollectorView, db: number): PatternCounts[] 
     rows.push({ db, pattern, recent, hour, locks: locks.get(pattern) ?? [], examples, isMerged });
     locks.delete(pattern);
   }
-  for (const [pattern, worst] of locks)
-    rows.push({ db, pattern, recent: new Tally(), hour: new Tally(), locks: worst });
+  for (const [pattern, worst] of locks) {
+    const [recent, hour] = [new Tally(), new Tally()];
+    rows.push({ db, pattern, recent, hour, locks: worst, isMerged: false });
+  }
   return rows;
 }
 
@@ -94,7 +96,7 @@ export function sumOfReports(reports: readonly string[]): PatternCounts[] {
 export function ranked<Row extends PatternCounts>(rows: readonly Row[], window: Window): Row[] {
   const rankOf = (row: Row): number => {
     const { timedOut, deadlocked, waits } = row[window];
-    if (row.locks?.some(({ warning }) => warning !== null) === true) return -1;
+    if (row.locks.some(({ warning }) => warning !== null)) return -1;
     if (leaseWarning(row, window) !== null) return 0;
     if (timedOut + deadlocked > 0 || waits.longestMs > LONG_WAIT_MS) return 1;
     return row.pattern === null ? 3 : 2;
@@ -120,7 +122,7 @@ function summed(rows: readonly PatternCounts<TallyData>[]): PatternCounts[] {
     const { db, pattern } = row;
     const name = pattern === null ? `${db}` : `${db} ${pattern}`;
     const sum = sums.get(name);
-    const locks = [...(sum?.locks ?? []), ...(row.locks ?? [])].sort(worstFirst);
+    const locks = [...(sum?.locks ?? []), ...row.locks].sort(worstFirst);
     sums.set(name, {
       db,
       pattern,
@@ -128,7 +130,7 @@ function summed(rows: readonly PatternCounts<TallyData>[]): PatternCounts[] {
       hour: (sum?.hour ?? new Tally()).add(row.hour),
       locks: locks.slice(0, WORST_LOCKS_MAX),
       examples: joined(sum?.examples, row.examples),
-      isMerged: sum?.isMerged === true || row.isMerged === true,
+      isMerged: sum?.isMerged === true || row.isMerged,
     });
   }
   return [...sums.values()];

@@ -62,8 +62,6 @@ export interface Identity {
   readonly featureLevel: number;
   /** Set until a node with an empty data directory has passed the bootstrap check. */
   readonly isEmpty?: boolean;
-  /** Only release 0.14.0 sends this: the value of its option `--hold-feature-level`. */
-  readonly pinnedLevel?: number;
   /** The node's own entry in its `--peers`, or empty. */
   readonly address: string;
   /** The host name of the machine, and the address on which the process listens. */
@@ -72,8 +70,7 @@ export interface Identity {
   readonly isServing?: boolean;
   /** The node's `Storage.logEnd` when this process started. */
   readonly logEnd: number;
-  /** Absent if the node is of the previous release. */
-  readonly protection?: Protection;
+  readonly protection: Protection;
 }
 
 /** The reason for rejecting a handshake. The text names both nodes by ID, so it makes sense in either node's log. */
@@ -247,12 +244,13 @@ function writeIdentity(writer: ByteWriter, identity: Identity): void {
   writer.text(identity.release);
   writer.varint(identity.featureLevel);
   writer.u8(Number(identity.isEmpty === true));
-  writer.varint(identity.pinnedLevel ?? 0);
+  // An unused field.
+  writer.varint(0);
   writer.text(identity.address);
   writer.text(identity.site);
   writer.u8(Number(identity.isServing === true));
   writer.varint(identity.logEnd);
-  if (identity.protection !== undefined) writer.u8(PROTECTIONS.indexOf(identity.protection));
+  writer.u8(PROTECTIONS.indexOf(identity.protection));
 }
 
 function readIdentity(reader: ByteReader): Identity {
@@ -269,20 +267,22 @@ function readIdentity(reader: ByteReader): Identity {
     featureLevel: reader.varint(),
   };
   const rest = new ByteReader(reader.bytes(reader.remaining));
-  const [isEmpty, pinnedLevel] = [rest.u8() === 1, rest.varint()];
+  const isEmpty = rest.u8() === 1;
+  // An unused field.
+  rest.varint();
   const tail = {
     ...(isEmpty && { isEmpty }),
-    ...(pinnedLevel !== 0 && { pinnedLevel }),
     address: printable(rest.text()),
     site: printable(rest.text()),
     ...(rest.u8() === 1 && { isServing: true }),
     logEnd: rest.varint(),
-    ...(rest.remaining > 0 && { protection: PROTECTIONS[rest.u8()] ?? "password" }),
   };
-  if (!rest.failed()) return { ...head, ...tail };
+  const logEnd = rest.failed() ? Infinity : tail.logEnd;
+  const protection = PROTECTIONS[rest.u8()] ?? "password";
+  if (!rest.failed()) return { ...head, ...tail, protection };
   if (head.featureLevel >= LEAST_FEATURE_LEVEL) reader.fail();
-  // The node is rejected for its release. Its unknown log end must not count as a rollback.
-  return { ...head, address: "", site: "", logEnd: Infinity };
+  // The node is rejected for its release. An unknown log end must not count as a rollback.
+  return { ...head, address: "", site: "", logEnd, protection: "none" };
 }
 
 /** Replaces unprintable characters, so that text from another node is safe to log. */
@@ -405,7 +405,7 @@ export function duplicateRefusal({ node, address }: Identity): Refusal {
 }
 
 function refuseLevel(self: Identity, other: Identity, inUse: number): Refusal | null {
-  const { node, release, featureLevel, pinnedLevel = Infinity } = other;
+  const { node, release, featureLevel } = other;
   if (featureLevel < LEAST_FEATURE_LEVEL) {
     return {
       code: "level",
@@ -419,16 +419,6 @@ function refuseLevel(self: Identity, other: Identity, inUse: number): Refusal | 
         `node ${node} runs release ${release}, which supports feature levels up to ` +
         `${featureLevel}, but the cluster uses level ${inUse}; upgrade it to the release ` +
         `of node ${self.node}, ${self.release}`,
-    };
-  }
-  // This node would raise the level as soon as it led a group. A pin never lowers the level in use.
-  if (Math.max(pinnedLevel, inUse) < LEAST_FEATURE_LEVEL) {
-    return {
-      code: "level",
-      reason:
-        `node ${node} holds feature level ${pinnedLevel}, but release ${self.release} of node ` +
-        `${self.node} needs level ${LEAST_FEATURE_LEVEL}; restart node ${node} without ` +
-        `--hold-feature-level, which lets the level rise for good, or run release ${release} on node ${self.node}`,
     };
   }
   return null;

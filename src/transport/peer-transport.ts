@@ -68,7 +68,7 @@ export interface ProtectedPeers {
 export interface PeerTransportOptions {
   readonly listener: PeerListener;
   /** This node's identity. The transport generates the session ID. */
-  readonly identity: Omit<Identity, "session">;
+  readonly identity: Omit<Identity, "session" | "protection">;
   /** The addresses in `--peers`. They are dialled in addition to those that {@link Transport.setPeers} names. */
   readonly configured?: readonly PeerAddress[];
   /** See {@link Identity.isServing}. */
@@ -135,7 +135,11 @@ export class PeerTransport implements Transport {
   constructor(options: PeerTransportOptions) {
     this.#options = options;
     this.#lookup = sharedLookup(options.lookup);
-    this.#self = { ...options.identity, session: randomBytes(8).toString("hex") };
+    this.#self = {
+      ...options.identity,
+      session: randomBytes(8).toString("hex"),
+      protection: "none",
+    };
     this.#list = new PeerList(this.#self.node);
     this.#timing = { ...DEFAULT_TIMING, ...options.timing };
     this.#problems = new ProblemLog(options.log, this.#timing.repeatLogMs, () => performance.now());
@@ -824,7 +828,7 @@ export class PeerTransport implements Transport {
     return {
       ...this.#self,
       isServing: isServing?.() ?? false,
-      ...(protection && { protection: protection() }),
+      protection: protection?.() ?? "none",
     };
   }
 }

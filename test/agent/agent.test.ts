@@ -274,7 +274,7 @@ suite("agent: unusable nodes", (test) => {
   for (const [title, prepare, problem] of [
     ["a server without links", { revision: 0 }, "upgrade the nodes before the agents"],
     ["a node that names no revision", { revision: 1 }, "upgrade the nodes before the agents"],
-    ["a node of an earlier revision", { revision: 3 }, "upgrade the nodes before the agents"],
+    ["a node of an earlier revision", { revision: 4 }, "upgrade the nodes before the agents"],
     ["a cluster without an identity", { identity: { identity: "" } }, "finish their upgrade"],
   ] as const) {
     test(`${title} is reported once, rarely dialled, and used after its upgrade`, () => {

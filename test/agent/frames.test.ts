@@ -188,16 +188,6 @@ suite("link frames", (test) => {
     }
   });
 
-  test("[S8] the resent commands that an agent of 0.14.0 reports without a barrier count as started", () => {
-    const open = "0101103031323334353637383961626364656600000000020304000607";
-    const started = ["00", "04", "09"].map((offset) => {
-      const frame = decodeAgentFrame(Buffer.from(open + offset, "hex"));
-      return frame?.kind === "open" && frame.history.tiedThrough;
-    });
-
-    assert.equal(started, [0, 4, 4]);
-  });
-
   test("the encoding is pinned, because agents and nodes of different releases meet", () => {
     const [a, b] = [Uint8Array.of(0xaa), Uint8Array.of(0xbb)];
     const frames: (AgentFrame | NodeFrame)[] = [

@@ -28,7 +28,7 @@ const IDLE: NodeActivity = {
   topErrors: [],
   stateBytes: 0,
   acquireTimes: [],
-  waitTimes: [],
+  waits: [],
 };
 
 /** Each list has the reports of one node, before and after an interval. */

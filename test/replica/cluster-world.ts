@@ -776,7 +776,7 @@ function refusal(self: TestNode, other: TestNode): string | null {
       release: "",
       featureLevel: FEATURE_LEVEL,
     },
-    ...{ address: "", site: "", logEnd: 0 },
+    ...{ address: "", site: "", logEnd: 0, protection: "none" },
   });
   const known = {
     ...{ member: self.peers.includes(other.id), split: splitRoleOf(self.lineage, other.id) },

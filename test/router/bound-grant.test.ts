@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import type { Reply } from "../../src/base/reply.ts";
 import { DEFAULT_TIMINGS } from "../../src/group/timings.ts";
 import { HOLD_ENDING } from "../../src/machine/error-replies.ts";
-import { FEATURES } from "../../src/machine/feature-level.ts";
+import { LEAST_FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { sendClaim } from "../../src/router/bound-grant.ts";
 import { ticketState } from "../../src/router/lock-replies.ts";
 import type { ClusterOptions, TestNode } from "../replica/cluster-world.ts";
@@ -41,7 +41,7 @@ function check(world: ClusterWorld, node: TestNode, token: string): Reply {
 }
 
 suite("router/bound-grant", (test) => {
-  const held = { featureLevels: { 1: FEATURES.reportedGrace - 1 } };
+  const held = { featureLevels: { 1: LEAST_FEATURE_LEVEL } };
 
   for (const [title, options] of [
     ["", {}],
@@ -117,12 +117,6 @@ suite("router/bound-grant", (test) => {
     world.pass(1_000);
 
     assert.is(leader.core.locks.sessions.promisedGraceMs, 200);
-  });
-
-  test("[L19] a node promises only a second while a node of an older release may end sessions", () => {
-    const { leader } = start({ featureLevels: { 1: FEATURES.reportedGrace - 1 } });
-
-    assert.is(leader.core.locks.sessions.promisedGraceMs, 1_000);
   });
 
   test("[L19] LOCK.CHECK follows the end of a session that is not committed yet", () => {

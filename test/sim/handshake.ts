@@ -93,6 +93,7 @@ export class SimHandshake {
       release: "sim",
       address: "",
       site: "",
+      protection: "none",
       featureLevel,
       initialMembers: founders.includes(node) ? founders.map((id) => `${id}=founder`).join() : "",
       isEmpty: this.isEmpty,

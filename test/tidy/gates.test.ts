@@ -16,7 +16,7 @@ interface Levels {
 
 /** Commands run inside `apply` when they are logged verbatim or called by a script. */
 function isInApply(path: string, line: string): boolean {
-  if (path.startsWith("machine/")) return true;
+  if (path.startsWith("machine/") || path === "commands/machine-commands.ts") return true;
   return path.startsWith("commands/") && /keyspace\.level|\blevel: FEATURES/.test(line);
 }
 

@@ -170,7 +170,7 @@ suite("transport/addresses", (test) => {
   const misfits: readonly (readonly [string, NodeOptions, RegExp, NodeOptions?])[] = [
     ["another cluster id", { identity: { ...joins, clusterId: "green" } }, /cluster "green"/],
     ["another group count", { identity: { ...joins, groups: 2 } }, /node 2 has 2 groups/],
-    ["an old release", { identity: joins }, /the cluster uses level 18/, { levelInUse: 18 }],
+    ["an old release", { identity: joins }, /the cluster uses level 19/, { levelInUse: 19 }],
     [
       "a used id",
       { identity: { ...joins, incarnation: "new" } },

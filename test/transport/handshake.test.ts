@@ -1,6 +1,7 @@
 /** Encoding of the handshake, and which side's connections become links. */
 import * as fc from "fast-check";
 import * as assert from "uvu/assert";
+import { PROTECTIONS } from "../../src/base/protection.ts";
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import type { HandshakeMessage, Identity } from "../../src/transport/handshake.ts";
 import { dials, encodeHandshake, HandshakeReader } from "../../src/transport/handshake.ts";
@@ -26,6 +27,7 @@ const identities: fc.Arbitrary<Identity> = fc.record(
     address: word,
     site: word,
     logEnd: fc.nat(),
+    protection: fc.constantFrom(...PROTECTIONS),
   },
   PLAIN,
 );
@@ -71,19 +73,19 @@ suite("transport/handshake", (test) => {
         initialMembers: "1=a:7379,2=b:7379,3=[::1]:7379",
         groups: 8,
         leaseMs: 600,
-        release: "0.14.0",
-        featureLevel: 17,
+        release: "0.15.0",
+        featureLevel: 18,
         isEmpty: true,
-        pinnedLevel: 16,
         address: "a:7379",
         site: "a 0.0.0.0:7379",
         isServing: true,
         logEnd: 70_000,
+        protection: "password",
       },
     };
     const refusal: HandshakeMessage = { kind: "refusal", code: "cluster", reason: "wrong one" };
     for (const [name, message] of [
-      ["hello-17", hello],
+      ["hello-18", hello],
       ["refusal", refusal],
     ] as const) {
       const bytes = golden(`handshake-v2/${name}`, () => encodeHandshake(message, 1, 2));
@@ -104,17 +106,26 @@ suite("transport/handshake", (test) => {
     assert.equal([release, featureLevel, logEnd], ["0.1.0", 1, Infinity]);
 
     const end = bytes.length - 4;
-    bytes[end - 1] = 17;
+    bytes[end - 1] = 18;
     bytes.writeUInt32LE(crc32c(bytes, 0, end), end);
     reader.push(bytes);
     assert.equal(reader.next(), { state: "garbage", problem: "a malformed handshake" });
+  });
+
+  test("the hello of a rejected release keeps its log end, which may prove a rollback", () => {
+    const reader = new HandshakeReader();
+    reader.push(released("handshake-v2/hello-17"));
+    const read = reader.next();
+    assert.ok(read.state === "message" && read.message.kind === "hello");
+    const { release, featureLevel, logEnd } = read.message.identity;
+    assert.equal([release, featureLevel, logEnd], ["0.14.0", 17, 70_000]);
   });
 
   test("identity fields that a later release adds to the handshake are skipped", () => {
     const message = {
       kind: "hello",
       to: 1,
-      identity: identity({ node: 2, pinnedLevel: 6, protection: "users" }),
+      identity: identity({ node: 2, protection: "users" }),
     } as const;
     const bytes = encode(message);
     const body = Buffer.concat([bytes.subarray(0, -4), Uint8Array.of(7, 7)]);
@@ -196,7 +207,8 @@ function identity(fields: Partial<Identity>): Identity {
     groups: 1,
     leaseMs: 1,
     release: "",
-    featureLevel: 17,
+    featureLevel: 18,
+    protection: "none",
     address: "",
     site: "",
     logEnd: 0,

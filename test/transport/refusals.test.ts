@@ -21,7 +21,8 @@ const GUEST: Identity = {
   groups: 8,
   leaseMs: 600,
   release: "1.2.3",
-  featureLevel: 17,
+  featureLevel: 18,
+  protection: "none",
   address: "",
   site: "",
   logEnd: 0,
@@ -287,27 +288,21 @@ suite("transport/refusals", (test) => {
   const LEVEL_REFUSALS: readonly (readonly [string, number, Partial<Identity>, string])[] = [
     [
       "a release that lacks the feature level in use",
-      18,
-      { featureLevel: 17, release: "1.1.0" },
-      "node 2 runs release 1.1.0, which supports feature levels up to 17, but the cluster uses level 18; upgrade it to the release of node 1, 1.2.3",
+      19,
+      { featureLevel: 18, release: "1.1.0" },
+      "node 2 runs release 1.1.0, which supports feature levels up to 18, but the cluster uses level 19; upgrade it to the release of node 1, 1.2.3",
     ],
     [
       "a release before the previous one",
-      16,
-      { featureLevel: 16, release: "0.13.0" },
-      `node 2 runs release 0.13.0, which cannot run in a cluster with release 1.2.3 of node 1; ${OFFLINE_UPGRADE}`,
-    ],
-    [
-      "a node that holds a level at which this node cannot serve",
-      16,
-      { pinnedLevel: 16, release: "0.14.0" },
-      "node 2 holds feature level 16, but release 1.2.3 of node 1 needs level 17; restart node 2 without --hold-feature-level, which lets the level rise for good, or run release 0.14.0 on node 1",
+      17,
+      { featureLevel: 17, release: "0.14.0" },
+      `node 2 runs release 0.14.0, which cannot run in a cluster with release 1.2.3 of node 1; ${OFFLINE_UPGRADE}`,
     ],
   ];
   for (const [subject, levelInUse, identity, reason] of LEVEL_REFUSALS) {
     test(`${subject} is rejected, and both sides log the reason`, async () => {
       const options = [
-        { id: 1, levelInUse, identity: { featureLevel: 18 } },
+        { id: 1, levelInUse, identity: { featureLevel: 19 } },
         { id: 2, identity },
       ];
       await withNodes(options, async (nodes) => {
@@ -322,20 +317,6 @@ suite("transport/refusals", (test) => {
       });
     });
   }
-
-  test("a hold is accepted if it keeps level 17, or if the cluster has already passed it", async () => {
-    for (const [levelInUse, pinnedLevel] of [
-      [9, 17],
-      [17, 16],
-    ] as const)
-      await withNodes(
-        [
-          { id: 1, levelInUse },
-          { id: 2, identity: { pinnedLevel } },
-        ],
-        linkAll,
-      );
-  });
 
   test("linked nodes know each other's feature levels, also when the link is gone", async () => {
     await withNodes([{ id: 1 }, { id: 2, identity: { featureLevel: 19 } }], async (nodes) => {

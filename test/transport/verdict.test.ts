@@ -92,7 +92,7 @@ suite("transport/verdict", (test) => {
   });
 
   test("a node reverted to a machine snapshot is rejected as rolled back, even if its release and settings are also outdated", async () => {
-    const peer = { acquaintances: knowing(1, { logEnd: 50 }), levelInUse: 18 };
+    const peer = { acquaintances: knowing(1, { logEnd: 50 }), levelInUse: 19 };
     const identity = { boot: 2, logEnd: 49, featureLevel: 1, leaseMs: 900 };
     await withPair(identity, peer, (one) => hears(one, "2 older-state"));
   });

@@ -5,7 +5,7 @@ import * as assert from "uvu/assert";
 import { FEATURE_LEVEL, LEAST_FEATURE_LEVEL } from "../../src/machine/feature-level.ts";
 import { taken } from "../support/moves.ts";
 import type { PaxlockCluster } from "../support/paxlock-cluster.ts";
-import { withPaxlockCluster, withUnstartedCluster } from "../support/paxlock-cluster.ts";
+import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
 import { suite } from "../support/suite.ts";
 import { until } from "../support/until.ts";
 import { assertEqualReplicas, assertLocks, assertSuccessors } from "./checks.ts";
@@ -82,43 +82,27 @@ suite(
       });
     });
 
-    test(`nodes of ${LAST_RELEASE.version} keep a level that their option holds, until they restart without it`, async () => {
-      const root = await releasedBuild(LAST_RELEASE.commit);
-      const hold = ["--hold-feature-level", String(LOW_LEVEL)];
-      // Node 1 must also judge the hold while it hosts only some groups.
-      const args = ["--groups", "4", "--replicas", "3", "--balance-interval", "200ms"];
-      await withUnstartedCluster({ root, nodes: 4, args }, async (cluster) => {
-        await cluster.start([1, 2, 3, 4], hold);
+    test(`a cluster of ${LAST_RELEASE.version} that still holds the level of ${REJECTED_RELEASE.version} is upgraded one node at a time`, async () => {
+      const root = await releasedBuild(REJECTED_RELEASE.commit);
+      const previous = await releasedBuild(LAST_RELEASE.commit);
+      await withPaxlockCluster({ root, args: ARGS }, async (cluster) => {
         await untilLevel(cluster, LOW_LEVEL);
-        await until("node 1 lacks a group", async () =>
-          (await cluster.status(1))?.groups.some(({ hosted }) => hosted === false),
-        );
-        await takeLocks(cluster, 1, "before");
+        assert.is(await taken(await cluster.node(1).client(), "PAXOS.UPGRADE", "HOLD"), LOW_LEVEL);
+        for (const id of cluster.ids) await cluster.node(id).stop();
+        for (const id of cluster.ids) await cluster.node(id).restart(previous);
+        let locks = await takeLocks(cluster, 1, "before");
+        assert.equal(await levelsOf(cluster), [LOW_LEVEL]);
 
-        await cluster.node(1).restart(CHECKOUT);
-        for (const id of [2, 3, 4])
-          await untilLogged(cluster, id, `restart node ${id} without --hold-feature-level`);
-        const locks = await takeLocks(cluster, 2, "meanwhile");
-        assert.equal(await levelsOf(cluster, [2, 3, 4]), [LOW_LEVEL]);
+        for (const id of [3, 2, 1]) {
+          await cluster.node(id).restart(CHECKOUT);
+          locks = await takeLocks(cluster, id, `through:${id}`);
+          await assertEqualReplicas(cluster);
+        }
 
-        for (const id of [2, 3, 4]) await cluster.node(id).restart(root);
-        await assertUpgraded(cluster, locks, LEAST_FEATURE_LEVEL);
+        await untilLevel(cluster, LEAST_FEATURE_LEVEL);
+        await taken(await cluster.node(1).client(), "PAXOS.UPGRADE", "CONFIRM");
+        await assertUpgraded(cluster, locks, FEATURE_LEVEL);
         await assertEqualReplicas(cluster);
-      });
-    });
-
-    test(`a cluster of ${LAST_RELEASE.version} that an absent node keeps at a low level is upgraded one node at a time`, async () => {
-      const root = await releasedBuild(LAST_RELEASE.commit);
-      await withUnstartedCluster({ root, args: ARGS }, async (cluster) => {
-        await cluster.start([1, 2]);
-        await takeLocks(cluster, 1, "before");
-        assert.ok(Math.max(...(await levelsOf(cluster))) < LEAST_FEATURE_LEVEL);
-
-        await cluster.node(1).restart(CHECKOUT);
-        const locks = await takeLocks(cluster, 2, "meanwhile");
-        await cluster.node(2).restart(CHECKOUT);
-
-        await assertUpgraded(cluster, locks, LEAST_FEATURE_LEVEL);
       });
     });
   },

@@ -26,16 +26,16 @@ export const RELEASE_0_5: ReleasedCommit = {
 
 /** The newest release that cannot run in a cluster with this build. */
 export const REJECTED_RELEASE: ReleasedCommit = {
-  commit: "b4b2c1646de362e491e8f9bfe49c608b7d338700",
-  version: "0.13.0",
-  featureLevel: 16,
+  commit: "a9c9b34edbe32628ed7e296d978e1f76b426765a",
+  version: "0.14.0",
+  featureLevel: 17,
 };
 
 /** The start of a rolling upgrade, and the baseline of the cost benchmark. */
 export const LAST_RELEASE: ReleasedCommit = {
-  commit: "a9c9b34edbe32628ed7e296d978e1f76b426765a",
-  version: "0.14.0",
-  featureLevel: 17,
+  commit: "0605eaf7ac4b06c520b3e118c6c839686f1b6f20",
+  version: "0.15.0",
+  featureLevel: 18,
 };
 
 /** Why a commit cannot be built here, such as in a shallow clone; null if it can. */

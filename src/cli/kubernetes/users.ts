@@ -23,9 +23,6 @@ import type { Login, SyncSettings, User } from "./settings.ts";
 /** A disabled user whose channels name the users from the values, so that a backup has the list. */
 const LIST_USER = "helm:users";
 
-/** The key in the administrator's Secret under which release 0.14.0 keeps that list. A rollback needs it. */
-const LIST_KEY = "users";
-
 const DEFAULT_LIMITS = new Map(
   Array.from(`${APP_LIMITS} RATE 0 LEASE 0`.matchAll(/(\w+) (\d+)/g), ([, name = "", value]) => [
     name,
@@ -47,17 +44,12 @@ export async function currentPassword(api: Api, login: Login): Promise<string> {
 
 export async function applyUsers(api: Api, request: Request, settings: Settings): Promise<void> {
   const { admin, users, addresses } = settings;
-  const readAdmin = async (): Promise<Secret> => Secret.read(api, admin.secret);
-  const lists = [
-    await userField(request, LIST_USER, "channels"),
-    (await readAdmin()).get(LIST_KEY),
-  ];
-  const managed: readonly string[] = lists.join(" ").match(/[^\s&]+/g) ?? [];
+  const channels = await userField(request, LIST_USER, "channels");
+  const managed: readonly string[] = [channels].join().match(/[^\s&]+/g) ?? [];
   const record = async (names: readonly string[]): Promise<void> => {
     const list = [...new Set(names)];
     if (list.length === 0) await request("ACL", "DELUSER", LIST_USER);
     else await request("ACL", "SETUSER", LIST_USER, "reset", ...list.map((name) => `&${name}`));
-    await (await readAdmin()).update({ [LIST_KEY]: list.join(" ") });
   };
   const names = users.map(({ name }) => name);
   for (const user of users) {

@@ -32,10 +32,8 @@ export interface NodeActivity extends ClientCounts {
   readonly atMs: Millis;
   readonly stateBytes: number;
   readonly acquireTimes: readonly number[];
-  /** The counts of `Durations`. The previous release does not report them. */
-  readonly waits?: readonly number[];
-  /** Always empty. The previous release expects this field. */
-  readonly waitTimes: readonly number[];
+  /** The counts of `Durations`. */
+  readonly waits: readonly number[];
 }
 
 type Context = Pick<NodeContext, "self" | "boot" | "clock" | "members" | "reports"> & {
@@ -69,7 +67,6 @@ export class ActivityMeter {
       stateBytes,
       acquireTimes: this.timer.times,
       waits: lockCollector?.waits.counts ?? [],
-      waitTimes: [],
     } satisfies NodeActivity);
   }
 

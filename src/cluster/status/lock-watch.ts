@@ -5,7 +5,6 @@
 import { describeClient } from "../../base/identity/client-identity.ts";
 import type { Millis } from "../../base/ids.ts";
 import type { Reply } from "../../base/reply.ts";
-import { FEATURES } from "../../machine/feature-level.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 import type { LockCollector } from "../../statistics/collector.ts";
 import type { ConnectionState, LockReport } from "../../statistics/contended-lock.ts";
@@ -100,19 +99,15 @@ export class LockWatch {
 
   /** Gets a lock's report from its leader. */
   *fetch({ db, key }: LockName): Task<LockReport | null> {
-    const { routes, scheduler, self } = this.#context;
+    const { routes, scheduler } = this.#context;
     const group = routes.groupOf(db, key);
     const leader = routes.knows(group) ? this.#context.group(group).summary.leader : 0;
-    if (leader === 0 || (leader !== self && !this.#mayAskPeers)) return null;
+    if (leader === 0) return null;
     const [reply] = yield* all([this.#ask([NODE_LOCK_REPORT, String(leader), String(db), key])], {
       scheduler,
       ms: 2 * REPLY_MS,
     });
     return typeof reply === "string" ? (JSON.parse(reply) as LockReport) : null;
-  }
-
-  get #mayAskPeers(): boolean {
-    return this.#context.group(0).summary.level >= FEATURES.holdFacts;
   }
 
   *#askAbout(locks: readonly ContendedLock[]): Task {
@@ -123,7 +118,7 @@ export class LockWatch {
         return { db, key, address: describeClient(holder?.client ?? "").address };
       }),
     );
-    const peers = this.#mayAskPeers ? members.filter(({ id }) => id !== self) : [];
+    const peers = members.filter(({ id }) => id !== self);
     const askedAtMs = clock.monotonicMs();
     const own = this.facts(questions);
     const replies = yield* all(

@@ -39,7 +39,7 @@ const FUZZED_COMMANDS = [
 suite("streams on a simulated node", (test) => {
   test("an agent of an earlier revision finds the node stalled, keeps its link, and gets an error for each stream", () => {
     const node = new TestNode();
-    for (const revision of [null, 2, 3]) {
+    for (const revision of [null, 3, 4]) {
       const link = new TestLink(node, node.frontEnd, revision);
       link.send({ kind: "probe", isUrgent: false }, OPEN, link.data("INCR k"));
       node.pass(3_000);
@@ -48,7 +48,7 @@ suite("streams on a simulated node", (test) => {
         link.frames.map((frame) => (frame.kind === "status" ? frame.stalledMs : frame.kind)),
         ["revision", 60_000, 60_000, "close"],
       );
-      assert.match(JSON.stringify(link.frames.at(-1)), "upgrade it to 0.14.0 or later");
+      assert.match(JSON.stringify(link.frames.at(-1)), "upgrade it to 0.15.0 or later");
       assert.not.ok(link.socket.destroyed);
     }
     assert.is(node.run("EXISTS k").text, ":0\r\n");
