@@ -177,6 +177,23 @@ suite("cluster/level-pin", (test) => {
     assert.match(status(world), `or roll back to a release with feature level ${OLD}`);
   });
 
+  test("a hold from before the previous release continues at the level of that release", () => {
+    const featureLevels = { 1: OLD - 1, 2: OLD - 1, 3: OLD - 1 };
+    const world = ClusterWorld.ready({ featureLevels });
+    world.pass(2_000);
+    assert.is(run(world, 1, "paxos.upgrade hold"), `${OLD - 1}`);
+
+    install(world, featureLevels, FEATURE_LEVEL);
+    writeEverywhere(world);
+    world.pass(5_000);
+
+    assert.equal(levels(world), [OLD]);
+    assert.match(status(world), `or roll back to a release with feature level ${OLD}`);
+    assert.is(run(world, 1, "paxos.upgrade confirm"), "OK");
+    world.pass(1_000);
+    assert.equal(levels(world), [FEATURE_LEVEL]);
+  });
+
   test("no operation above the held feature level reaches the log, even if its command does not check", () => {
     const world = heldWorld((options) => ClusterWorld.ready(options));
     const operation = setNx("k", "v");
