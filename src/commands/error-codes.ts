@@ -58,7 +58,8 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   },
   {
     code: "DENIED",
-    meaning: "Protected mode rejected a client from another machine.",
+    meaning:
+      "Protected mode rejected a client from another machine, or the node lacks the password that its peers have.",
     retry: "after-change",
     advice: "Set a password.",
   },

@@ -63,6 +63,8 @@ import type { PeerAnswer } from "./verdict.ts";
 export interface ProtectedPeers {
   has(node: NodeId): boolean;
   set(node: NodeId, hasPassword: boolean): void;
+  /** Forgets all peers and returns true if the operator has deleted the list. */
+  clearIfDeleted(): boolean;
 }
 
 export interface PeerTransportOptions {
@@ -230,9 +232,18 @@ export class PeerTransport implements Transport {
     const reported = [...this.#peers.values()].map(({ id, address }) => {
       const other = this.#identities.get(id);
       if (address === null && other?.isServing !== true) return undefined;
-      return this.#options.protectedPeers?.has(id) === true ? "password" : other?.protection;
+      if (this.#options.protectedPeers?.has(id) === true) return "password";
+      return other?.protection === "users" ? "users" : "none";
     });
     return PROTECTIONS.findLast((each) => reported.includes(each)) ?? "none";
+  }
+
+  /** Forgets that the disconnected peers have a password, if the operator has deleted their list. */
+  reloadProtectedPeers(): void {
+    const { protectedPeers } = this.#options;
+    if (protectedPeers?.clearIfDeleted() !== true) return;
+    for (const [id, { protection }] of this.#identities)
+      protectedPeers.set(id, protection === "password" && this.isConnected(id));
   }
 
   problemOf(node: NodeId): LinkProblem | null {

@@ -1,4 +1,6 @@
 /** A node without a password must not open a cluster whose other nodes have one. */
+import { existsSync, rmSync } from "node:fs";
+import { join } from "node:path";
 import * as assert from "uvu/assert";
 import { LINK_VERSION } from "../../src/agent/frames.ts";
 import {
@@ -91,6 +93,41 @@ suite(
           assert.match(await reply(cluster.clientPort(id), "GET job"), DENIED);
         await cluster.node(1).restart();
         await untilReply(third, "me", "GET job");
+      });
+    });
+
+    test("the file that the error names opens a cluster whose only protected node is down", async () => {
+      await withPaxlockCluster({}, async (cluster) => {
+        const [first, second] = [cluster.clientPort(1), cluster.clientPort(2)];
+        await untilReply(first, "OK", "SET job me");
+        await restartWithPassword(cluster, [3]);
+        for (const port of [first, second]) await untilReply(port, DENIED, "GET job");
+        const [, name = ""] = /delete the file ([\w-]+)/.exec(await reply(first, "PING")) ?? [];
+        const fileOf = (id: number): string => join(cluster.directory(id), name);
+
+        // The password of a connected peer still counts, also after that peer has died.
+        rmSync(fileOf(1));
+        await until("the file is back", () => existsSync(fileOf(1)));
+        await cluster.node(3).kill();
+        assert.match(await reply(first, "PAXOS.REMOVENODE 3"), DENIED);
+
+        rmSync(fileOf(1));
+        await untilReply(first, "me", "GET job");
+        assert.match(await reply(second, "GET job"), DENIED);
+
+        await restartWithPassword(cluster, [3]);
+        await untilReply(first, DENIED, "GET job");
+        await cluster.node(3).kill();
+        await cluster.node(1).kill();
+        rmSync(fileOf(1));
+        await cluster.node(1).restart();
+        await untilReply(first, "me", "GET job");
+
+        // A removed peer does not count, although the file of node 2 still lists it.
+        await untilReply(first, "OK", "PAXOS.REMOVENODE 3");
+        await untilReply(second, "me", "GET job");
+        await cluster.node(2).restart();
+        await untilReply(second, "me", "GET job");
       });
     });
 

@@ -7,7 +7,9 @@ type Directory = Pick<ServerPort, "user" | "password">;
 
 /** Follows the name of a node for which {@link lacksPassword} is true. */
 export const LACKS_PASSWORD =
-  "serves no clients, because its peers have a password and it has none; restart it with --requirepass-file";
+  "serves no clients, because its peers have a password and it has none; restart it with --requirepass-file. " +
+  "To run the cluster without a password, restart those peers without one; " +
+  "if they are down, delete the file protected-peers, which lists them, from the node's data directory";
 
 export function protectionOf(directory: Directory): Protection {
   if (directory.password() !== "") return "password";
