@@ -49,6 +49,7 @@ export const AGENT_SUMMARY = record({
   oneNode: optional(FINDING),
   otherCluster: optional(FINDING),
   untrusted: optional(FINDING),
+  expiring: optional(FINDING),
   /** The agents that this node lists as vanished. Another node may know that they still run. */
   vanished: optional(integer),
 });

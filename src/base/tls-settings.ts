@@ -34,6 +34,9 @@ export const CERTIFICATE_OPTIONS = {
 /** The start of the problem that an agent reports if its next connection to a node would fail. */
 export const UNTRUSTED_NODE = "does not trust the current certificate of";
 
+/** The start of the problem that an agent reports if a certificate in its own files is expiring or has expired. */
+export const OLD_CERTIFICATE = "needs a renewed certificate in";
+
 export const CERTIFICATE_STATES = ["valid", "expiring", "expired"] as const;
 
 /** The certificate that expires first among those that a node has loaded from one file. */

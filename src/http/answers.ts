@@ -343,6 +343,7 @@ export const cluster = ofCommand({
                   oneNode: agentFinding,
                   otherCluster: agentFinding,
                   untrusted: agentFinding,
+                  expiring: agentFinding,
                 },
               ),
               sinkErrors: list(object("SinkError", { sink: text, error: text })),

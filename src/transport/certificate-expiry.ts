@@ -10,22 +10,62 @@ const EXPIRING_SHARE = 1 / 4;
 
 export type Validity = Omit<CertificateStatus, "kind" | "remainingMs" | "state">;
 
+export function parseCertificates(pem: string): X509Certificate[] {
+  return pemBlocks(pem).map((block) => new X509Certificate(block.pem));
+}
+
 /**
- * `pem` holds at least one valid certificate. One that has a successor with the same subject is ignored, because a
- * file keeps both while an authority is being renewed.
+ * `chain` starts with the certificate that its owner presents, which counts even if the file has a later one.
+ * `authorities` may have signed the others.
  */
-export function firstToExpire(pem: string): Validity {
-  const all = pemBlocks(pem).map((block): Validity => {
-    const { subject = "", validFrom, validTo } = new X509Certificate(block.pem);
-    return {
+export function chainExpiry(
+  chain: readonly X509Certificate[],
+  authorities: readonly X509Certificate[],
+): Validity {
+  const issuers = chain.slice(1).filter(({ ca }) => ca);
+  return earliest([...chain.slice(0, 1), ...withoutRenewed(issuers, authorities)]);
+}
+
+/** `authorities` has at least one certificate. */
+export function firstToExpire(authorities: readonly X509Certificate[]): Validity {
+  return earliest(withoutRenewed(authorities, []));
+}
+
+/**
+ * Omits each certificate that a later one replaces without a gap. That takes the same subject, key and signer, because
+ * a new key verifies nothing that the old one has signed, and another signer may not be trusted.
+ */
+function withoutRenewed(
+  all: readonly X509Certificate[],
+  authorities: readonly X509Certificate[],
+): X509Certificate[] {
+  const signers = [...all, ...authorities];
+  const renews = (next: X509Certificate, old: X509Certificate): boolean =>
+    next.subject === old.subject &&
+    Date.parse(next.validFrom) <= Date.parse(old.validTo) &&
+    Date.parse(next.validTo) > Date.parse(old.validTo) &&
+    signers.some((signer) => isSignedBy(old, signer) && isSignedBy(next, signer)) &&
+    next.publicKey.equals(old.publicKey);
+  return all.filter((old) => !all.some((next) => renews(next, old)));
+}
+
+export function isSignedBy(certificate: X509Certificate, signer: X509Certificate): boolean {
+  try {
+    return certificate.issuer === signer.subject && certificate.verify(signer.publicKey);
+  } catch {
+    // A bundle may contain a type of key that OpenSSL cannot load.
+    return false;
+  }
+}
+
+function earliest(certificates: readonly X509Certificate[]): Validity {
+  return certificates
+    .map(({ subject = "", validFrom, validTo }) => ({
       subject: subject.replaceAll("\n", ", ").replace(/[^ -~]/gu, "?"),
       validFromMs: Date.parse(validFrom),
       validToMs: Date.parse(validTo),
-    };
-  });
-  const newest = new Map<string, Validity>();
-  for (const each of all.sort((a, b) => a.validToMs - b.validToMs)) newest.set(each.subject, each);
-  return [...newest.values()].reduce((a, b) => (b.validToMs < a.validToMs ? b : a));
+    }))
+    .reduce((a, b) => (b.validToMs < a.validToMs ? b : a));
 }
 
 export function expiryState(

@@ -4,7 +4,13 @@ import { createSecureContext, type Server as TlsServer, type TLSSocket } from "n
 import type { CertificateStatus, TlsFiles, TlsPolicy } from "../base/tls-settings.ts";
 import { WarningThrottle } from "../base/scheduling/warning-throttle.ts";
 import { callerCertificateError, NO_CERTIFICATE } from "./caller-certificate.ts";
-import { expiryState, firstToExpire, type Validity } from "./certificate-expiry.ts";
+import {
+  chainExpiry,
+  expiryState,
+  firstToExpire,
+  parseCertificates,
+  type Validity,
+} from "./certificate-expiry.ts";
 import type { OptionFile, Usage } from "./tls-files.ts";
 import {
   certificateProblem,
@@ -227,9 +233,12 @@ function readFiles(source: Source): ReadFiles | { readonly ok: false; readonly m
     const base = { cert, key, ...ca, ...policyOptions(policy) };
     checkContext(base, file("cert"));
     const material = { ...base, ...dhParameters(policy) };
+    const authorities = parseCertificates(ca.ca ?? "");
     const expiries = [
-      { kind, ...firstToExpire(cert) },
-      ...(ca.ca === undefined ? [] : [{ kind: `${kind}-ca` as const, ...firstToExpire(ca.ca) }]),
+      { kind, ...chainExpiry(parseCertificates(cert), authorities) },
+      ...(ca.ca === undefined
+        ? []
+        : [{ kind: `${kind}-ca` as const, ...firstToExpire(authorities) }]),
     ];
     return { ok: true, material, validFromMs: Date.parse(leaf.validFrom), expiries, stamp };
   } catch (thrown) {

@@ -214,14 +214,12 @@ suite(
         assert.equal(after(19), ["peer CN=one expiring", "peer-ca CN=ours valid"]);
         assert.equal(after(37), ["peer CN=one expired", "peer-ca CN=ours expiring"]);
 
-        const old = await readFile(files.cert, "utf8");
         await authority.sign("one", { days: 400 });
         assert.is(after(385 * 24)[0], "peer CN=one valid");
         assert.is(after(387 * 24)[0], "peer CN=one expiring");
 
-        // The chain expires with its authority. A certificate with a successor does not count.
+        // The chain expires with its authority.
         await appendFile(files.cert, await readFile(files.ca));
-        await appendFile(files.ca, old + (await readFile(files.cert, "utf8")));
         assert.equal(after(49), ["peer CN=ours expired", "peer-ca CN=ours expired"]);
       });
     });

@@ -1,4 +1,5 @@
 /** Derives the settings of `paxlock agent` from its options, and reloads those that come from files. */
+import type { X509Certificate } from "node:crypto";
 import { readFileSync, statSync, watchFile } from "node:fs";
 import { createSecureContext, type ConnectionOptions } from "node:tls";
 import type { Login } from "../../agent/frames.ts";
@@ -6,11 +7,13 @@ import { formatEndpoint } from "../../base/address.ts";
 import { errorMessage } from "../../base/error-message.ts";
 import type { Configuration } from "../../config/configuration.ts";
 import { toBytes } from "../../config/values.ts";
+import { parseCertificates } from "../../transport/certificate-expiry.ts";
 import { parseAddressList, targetOf, type Target } from "../connection/target.ts";
 import { UsageError } from "../output/complain.ts";
 import { loadProcessConfiguration, type SplitOptions } from "../own-options.ts";
 import { configuredIdentity } from "./cluster-check.ts";
 import { defaultNodesPath } from "./nodes-file.ts";
+import type { OwnCertificates } from "./trust-check.ts";
 
 /** The interval at which the files are checked for changes. Unlike events, polling notices a replaced symbolic link. */
 const WATCH_MS = 1_000;
@@ -25,6 +28,7 @@ export interface Access {
   readonly login: Login | null;
   /** Has a prepared context, so that a dial does not parse the certificates again. */
   readonly tls: ConnectionOptions | undefined;
+  readonly certificates: OwnCertificates;
 }
 
 export class Settings {
@@ -139,7 +143,12 @@ function accessOf(options: SplitOptions, configuration: Configuration): Access {
     addresses: [...new Set(endpoints.map(formatEndpoint))],
     login: loginOf(target),
     tls: tls === undefined ? undefined : { secureContext: createSecureContext(tls), ...verified },
+    certificates: { chain: certificatesIn(tls?.cert), authorities: certificatesIn(tls?.ca) },
   };
+}
+
+function certificatesIn(pem: ConnectionOptions["ca"]): X509Certificate[] {
+  return typeof pem === "string" ? parseCertificates(pem) : [];
 }
 
 function loginOf({ user, userMayBePassword, password }: Target): Login | null {

@@ -308,7 +308,10 @@ function certificateWarnings(nodes: readonly ViewNode[]): string[] {
         const hours = Math.ceil(remainingMs / 3_600_000);
         const left = hours > 48 ? `${Math.ceil(hours / 24)} days` : `${hours} h`;
         const when = state === "expired" ? "has expired" : `expires within ${left}`;
-        return `node ${node}: the certificate "${subject}" in --${CERTIFICATE_OPTIONS[kind]} ${when}; renew the file`;
+        const remedy = kind.endsWith("-ca")
+          ? "renew it, or remove it from the file once no certificate in use depends on it"
+          : "renew the file";
+        return `node ${node}: the certificate "${subject}" in --${CERTIFICATE_OPTIONS[kind]} ${when}; ${remedy}`;
       }),
   );
 }

@@ -6,7 +6,7 @@ import type { AgentFinding, AgentSummary, ListedAgent } from "../../admin/agents
 import { AGENTS } from "../../admin/agents.ts";
 import { OTHER_CLUSTER_FILES } from "../../base/identity/cluster-identity.ts";
 import type { NodeId } from "../../base/ids.ts";
-import { UNTRUSTED_NODE } from "../../base/tls-settings.ts";
+import { OLD_CERTIFICATE, UNTRUSTED_NODE } from "../../base/tls-settings.ts";
 
 /** The admin command behind PAXOS.STATUS AGENTS. */
 export const LIST_AGENTS = "paxos.list-agents";
@@ -15,7 +15,13 @@ export const LIST_AGENTS = "paxos.list-agents";
 const NAMED_MAX = { status: 3, maintenance: 20 };
 
 /** The faults that one node can find by itself. */
-export const AGENT_FAULTS = ["failedLogin", "oneNode", "otherCluster", "untrusted"] as const;
+export const AGENT_FAULTS = [
+  "failedLogin",
+  "oneNode",
+  "otherCluster",
+  "untrusted",
+  "expiring",
+] as const;
 export type AgentFault = (typeof AGENT_FAULTS)[number];
 
 export const FLEET_FAULTS = [...AGENT_FAULTS, "vanished"] as const;
@@ -26,6 +32,7 @@ export const FAULT_LABELS: Readonly<Record<FleetFault, string>> = {
   oneNode: "can use only one node",
   otherCluster: "must be restarted to use another cluster",
   untrusted: "would reject the node's certificate at the next connection",
+  expiring: "would lose access when a certificate expires",
   vanished: "vanished",
 };
 
@@ -75,6 +82,7 @@ function hasFault(
   if (fault === "vanished") return hasVanished === true;
   if (fault === "otherCluster") return problem.startsWith(OTHER_CLUSTER_FILES);
   if (fault === "untrusted") return problem.startsWith(UNTRUSTED_NODE);
+  if (fault === "expiring") return problem.startsWith(OLD_CERTIFICATE);
   return fault === "failedLogin" ? login === "failed" : members > 1 && usableNodes.length === 1;
 }
 

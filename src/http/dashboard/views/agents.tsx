@@ -20,6 +20,7 @@ const TONES = {
   oneNode: "warning",
   otherCluster: "critical",
   untrusted: "critical",
+  expiring: "warning",
   vanished: "warning",
 } as const;
 
