@@ -83,6 +83,7 @@ chmod 755 /usr/local/bin/paxlock`);
   );
   await site.admin(`until paxlock status | grep -q 'in use: ${LAST_RELEASE.featureLevel}'; do sleep 1; done
 paxlock app create billing --agent-port 6300
+printf 'user billing\\nrequirepass-file password\\n' >>app-billing/agent.conf
 sh app-billing/install.sh
 redis-cli -p 6300 SET job first NX
 systemd-run --unit application sh -c 'redis-cli -p 6300 -r -1 -i 0.02 INCR count >/root/counts 2>&1'`);

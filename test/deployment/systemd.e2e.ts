@@ -60,6 +60,7 @@ async function installNode(host: SystemdHost): Promise<void> {
 async function upgradeOldAgent(host: SystemdHost): Promise<void> {
   await useRelease(host, "old");
   await host.run(`paxlock app create billing ${ADMIN}
+printf 'user billing\\nrequirepass-file password\\n' >>app-billing/agent.conf
 systemctl stop redis-server
 sh app-billing/install.sh
 redis-cli SET job first NX`);
