@@ -5,6 +5,7 @@
  *     blocked    limits and deadlines of blocked requests  blocked-table.ts
  *     requests   lock requests and how they end            lock-request-tracker.ts
  *     cleanups   withdrawals and session ends to deliver   lock-cleanups.ts
+ *     deliveries popped elements that have been delivered  pop-deliveries.ts
  */
 import type { GroupId, Millis, NodeId } from "../base/ids.ts";
 import type { LockStatistics } from "../commands/statistics.ts";
@@ -16,6 +17,7 @@ import type { LockRequest } from "./lock-request.ts";
 import { BlockedTable } from "./blocked-table.ts";
 import { LockSessions } from "./connection-sessions.ts";
 import { NxOrphans } from "./nx-orphans.ts";
+import { PopDeliveries } from "./pop-deliveries.ts";
 import { StalenessGuard } from "./staleness-guard.ts";
 import { notifyEndedWaits } from "./wait-notifier.ts";
 
@@ -34,6 +36,7 @@ export class LockService {
   readonly requests: LockRequestTracker;
   readonly context: NodeContext;
   readonly cleanups: LockCleanups;
+  readonly deliveries: PopDeliveries;
   readonly #staleness: StalenessGuard;
   readonly #nxOrphans: NxOrphans;
   readonly #changes = new Map<GroupId, LockChanges>();
@@ -42,6 +45,7 @@ export class LockService {
   constructor(context: NodeContext) {
     this.context = context;
     this.cleanups = new LockCleanups(context, () => this.#stopped());
+    this.deliveries = new PopDeliveries(context);
     this.sessions = new LockSessions(context, this.cleanups);
     this.blocked = new BlockedTable(context.scheduler);
     this.requests = new LockRequestTracker({
@@ -94,6 +98,7 @@ export class LockService {
     this.requests.tick();
     this.#nxOrphans.tick();
     this.cleanups.tick();
+    this.deliveries.flush();
   }
 
   /** Finds sessions whose locks have moved, and drops unused change records. Called several times per session timeout. */
@@ -123,6 +128,7 @@ export class LockService {
    * writes until then.
    */
   stop(done: () => void): void {
+    this.deliveries.flush();
     this.blocked.stop();
     this.sessions.endAll();
     // Set this last. Otherwise the shutdown could finish early, when no cleanup is pending between two sessions.

@@ -4,6 +4,7 @@ import * as assert from "uvu/assert";
 import { errorReply } from "../../src/base/reply.ts";
 import type { ElementRequest } from "../../src/machine/locks/pops/elements.ts";
 import type { Operation } from "../../src/machine/operation.ts";
+import { stateOf } from "../machine/locks/lock-rig.ts";
 import { suite } from "../support/suite.ts";
 import type { TestNode } from "../replica/cluster-world.ts";
 import { ClusterWorld, textOf } from "../replica/cluster-world.ts";
@@ -234,7 +235,9 @@ suite("router/elements-left", (test) => {
 
     assert.ok(askAndGo(world, leader, 100));
 
-    assert.ok(leader.group(0).machine.inspect.stateBytes > 0);
+    const asker = { session: "", node: leader.id, boot: leader.core.boot, request: 1 };
+    const stored = { reply: [KEY, ["a"]], elsewhere: false, endsMs: 0, keys: 1 };
+    assert.equal(stateOf(leader.group(0).machine, asker), stored);
   });
 
   test("a node checks all of its blocked pops with one query", () => {

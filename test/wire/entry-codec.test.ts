@@ -30,6 +30,7 @@ import {
   abandonEntry,
   placementEntry,
   preferenceEntry,
+  popsDeliveredEntry,
   resentReadEntry,
   streamsEndedEntry,
   unblockEntry,
@@ -517,6 +518,13 @@ suite("wire/entry-codec", (test) => {
     assert.equal(encodeEntry(streamsEndedEntry), bytes);
   });
 
+  test("a report of delivered pops has its golden bytes", () => {
+    const bytes = golden("named-waits-v2/pops-delivered", () => encodeEntry(popsDeliveredEntry));
+
+    assert.equal(decodeEntry(bytes), popsDeliveredEntry);
+    assert.equal(encodeEntry(popsDeliveredEntry), bytes);
+  });
+
   test("a resent read has its golden bytes", () => {
     const bytes = golden("receipts-v1/resent-read", () => encodeEntry(resentReadEntry));
 
@@ -563,6 +571,7 @@ suite("wire/entry-codec", (test) => {
         resentReadEntry,
         waitUndoEntry,
         streamsEndedEntry,
+        popsDeliveredEntry,
       ),
       new Set(kinds),
     );

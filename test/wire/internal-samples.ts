@@ -297,6 +297,11 @@ export const streamsEndedEntry: Entry = {
   ],
 };
 
+export const popsDeliveredEntry: Entry = {
+  ...internalEntry,
+  operations: [{ kind: "pops-delivered", node: 2, boot: 3, requests: [7, 300] }],
+};
+
 export const resentReadEntry: Entry = {
   ...internalEntry,
   operations: [

@@ -338,6 +338,7 @@ const fields: {
     streams: fc.array(recordOf({ stream: text, answered: row, attempt: row })),
     isDryRun: fc.boolean(),
   },
+  "pops-delivered": { node: fc.integer({ min: 1, max: 255 }), boot: row, requests: fc.array(row) },
   "resent-read": {
     ...{ user: text, stream: text, offset: row, stamp: time },
     operation: recordOf({ kind: tag("get"), ...keyFields }),

@@ -7,6 +7,7 @@ import type { Database } from "../keyspace/database.ts";
 import type { Item } from "../keyspace/item.ts";
 import type { UndoJournal } from "../keyspace/undo-journal.ts";
 import type { ReceiptTable } from "../receipts/receipt-table.ts";
+import type { KeptElements } from "./pops/kept-elements.ts";
 
 /** The reason why a hold ended. It is also the kind of the resulting event. */
 export type Ending = "released" | "expired" | "broken" | "lost";
@@ -22,6 +23,7 @@ export interface KeyspacePort {
   readonly events: EventRecorder;
   readonly history: Outbox;
   readonly receipts: Pick<ReceiptTable, "waitEnded">;
+  readonly keptElements: KeptElements;
   readonly reading: boolean;
   /** The memory limit of the group for this entry. */
   readonly limits: { readonly entryBytesMax: number };

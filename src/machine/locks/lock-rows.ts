@@ -170,7 +170,13 @@ export const ELEMENT_ANSWER_ROW = rowFormat((fields, from: ElementAnswer) => ({
   endsMs: fields.number(from.endsMs),
   deadlineMs: fields.number(from.deadlineMs),
   replies: fields.replies(0, from.replies),
+  ...keptInProperty(fields.lastText(from.keptIn ?? "")),
 }));
+
+/** An empty property would change the digest of a row from below the feature `keptElements`. */
+function keptInProperty(keptIn: string): Pick<ElementAnswer, "keptIn"> {
+  return keptIn === "" ? {} : { keptIn };
+}
 
 export const SESSION_ROW = rowFormat((fields, from: Session) => ({
   kind: "session" as const,

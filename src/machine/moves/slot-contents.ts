@@ -9,6 +9,7 @@ import type { Keyspace } from "../keyspace/keyspace.ts";
 import { keysOfElementWait } from "../locks/pops/pop-command.ts";
 import { lockOf } from "../locks/lock-facts.ts";
 import type { Holder, Lock, SequenceRecord, Ticket, Waiter } from "../locks/lock-records.ts";
+import type { WaitReceipt } from "../receipts/receipt.ts";
 import { bucketOf } from "./bucket-index.ts";
 
 /** The records in one or more slots. */
@@ -18,6 +19,8 @@ export class Contents {
   readonly elementWaiters = new Set<Waiter>();
   readonly tickets: Ticket[] = [];
   readonly sequences: SequenceRecord[] = [];
+  /** The receipts with an undelivered element. They travel in the head of a packet. */
+  readonly popped: WaitReceipt[] = [];
 }
 
 /** Slots that must move together, and their records. */
@@ -43,8 +46,14 @@ export class SlotContents {
   readonly #databases: (readonly number[] | undefined)[] = [];
   readonly #loadedBuckets = new Set<number>();
 
-  constructor(keyspace: Keyspace) {
+  readonly #poppedNamespaces = new Set<number>();
+
+  constructor(keyspace: Keyspace, popped: Iterable<WaitReceipt> = []) {
     this.#keyspace = keyspace;
+    for (const receipt of popped) {
+      this.#contentsOfSlot(receipt.wait.slot).popped.push(receipt);
+      this.#poppedNamespaces.add(Math.floor(receipt.wait.slot / HASH_SLOTS));
+    }
   }
 
   /** Yields the `wanted` slots that have records, in ascending order. Buckets are loaded lazily. */
@@ -74,6 +83,7 @@ export class SlotContents {
       for (const item of contents.items) all.items.push(item);
       for (const ticket of contents.tickets) all.tickets.push(ticket);
       for (const record of contents.sequences) all.sequences.push(record);
+      for (const receipt of contents.popped) all.popped.push(receipt);
       for (const waiter of contents.elementWaiters) {
         if (all.elementWaiters.has(waiter)) continue;
         all.elementWaiters.add(waiter);
@@ -151,12 +161,16 @@ export class SlotContents {
 
   #isEmpty(namespace: number): boolean {
     const { tickets, sequences, elements } = this.#keyspace.locks;
-    if (this.#usedDatabases(namespace).length > 0) return false;
+    if (this.#usedDatabases(namespace).length > 0 || this.#poppedNamespaces.has(namespace))
+      return false;
     return ![tickets, sequences, elements.waiters].some(({ bySlot }) => bySlot.hasAnyIn(namespace));
   }
 
   #contentsOf({ db, key }: { readonly db: number; readonly key: string }): Contents {
-    const slot = keySlot(db, key);
+    return this.#contentsOfSlot(keySlot(db, key));
+  }
+
+  #contentsOfSlot(slot: KeySlot): Contents {
     let bucket = this.#buckets.get(bucketOf(slot));
     if (bucket === undefined)
       this.#buckets.set(bucketOf(slot), (bucket = new Map<KeySlot, Contents>()));

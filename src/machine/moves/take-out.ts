@@ -5,6 +5,7 @@
 import type { KeySlot } from "../../base/slots/key-slots.ts";
 import { KeySlots } from "../../base/slots/key-slots.ts";
 import { PACKET_BYTES, PACKET_BYTES_MAX, PACKET_ROWS, PACKET_ROWS_MAX } from "../../base/limits.ts";
+import { FEATURES } from "../feature-level.ts";
 import { Item, toItemRow } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type {
@@ -17,7 +18,7 @@ import type {
 } from "../locks/lock-records.ts";
 import { toRecordRow } from "../locks/lock-rows.ts";
 import { ticketId } from "../locks/tickets/ticket-id.ts";
-import { movedReceiptBytes } from "../receipts/moved-receipts.ts";
+import { movedReceiptBytes, packetBytesOf } from "../receipts/moved-receipts.ts";
 import type { PacketRow } from "./packet.ts";
 import { encodePacketRows } from "./packet.ts";
 import type { Contents } from "./slot-contents.ts";
@@ -42,7 +43,7 @@ type MovedRecord = Item | Lock | Holder | Waiter | Ticket | Session | SequenceRe
 
 /**
  * Exports as many of the `wanted` slots as fit in one batch, lowest first. The group must own all of them. With `keeps`,
- * the rows are only copied.
+ * the rows are only copied. A slot whose undelivered elements do not fit in a batch stays until a later call.
  */
 export function exportSlots(
   keyspace: Keyspace,
@@ -50,9 +51,12 @@ export function exportSlots(
   { keeps } = { keeps: false },
 ): ExportedSlots {
   const builder = new PacketBuilder(keyspace);
-  const found = new SlotContents(keyspace);
+  const movesElements = !keeps && keyspace.level >= FEATURES.keptElements;
+  const found = new SlotContents(keyspace, movesElements ? keyspace.receipts.withElements : []);
   const linked = new Set<KeySlot>();
   const tooLarge = new Set<KeySlot>();
+  const postponed = new Set<KeySlot>();
+  const slotsBy = { added: linked, "too large": tooLarge, postponed };
   let end = Infinity;
   for (const slot of found.slotsInUse(wanted)) {
     if (linked.has(slot)) continue;
@@ -60,7 +64,7 @@ export function exportSlots(
     const outcome = builder.add(unit.contents);
     if (outcome === "added" && !keeps) builder.evictPlainKeys(unit.contents);
     if (outcome === "full") end = slot;
-    else for (const one of unit.slots) (outcome === "added" ? linked : tooLarge).add(one);
+    else for (const one of unit.slots) slotsBy[outcome].add(one);
     // Also stop after an oversized slot, because examining it has used up the time for this step.
     if (outcome === "too large" || builder.isFull) end = Math.min(end, slot + 1);
     if (end !== Infinity) break;
@@ -68,7 +72,7 @@ export function exportSlots(
   if (!keeps) builder.evict();
   const reached = end === Infinity ? wanted : wanted.intersection(new KeySlots([0, end]));
   const stay = KeySlots.of(tooLarge);
-  const slots = reached.union(KeySlots.of(linked)).without(stay);
+  const slots = reached.union(KeySlots.of(linked)).without(stay).without(KeySlots.of(postponed));
   return { slots, tooLarge: stay, rows: builder.rows };
 }
 
@@ -90,7 +94,7 @@ class PacketBuilder {
   }
 
   /** Adds the records of some slots to the batch. An unusually large set must be the batch's only content. */
-  add(contents: Contents): "added" | "full" | "too large" {
+  add(contents: Contents): "added" | "full" | "too large" | "postponed" {
     const isFirst = this.#count === 0;
     const rowsMax = isFirst ? PACKET_ROWS_MAX : PACKET_ROWS;
     const bytesMax = isFirst ? PACKET_BYTES_MAX : PACKET_BYTES;
@@ -118,9 +122,13 @@ class PacketBuilder {
       pending = [];
       if (bytes > bytesMax) return noRoom;
     }
+    for (const receipt of contents.popped) {
+      bytes += packetBytesOf(receipt);
+      if (bytes > bytesMax) return isFirst ? "postponed" : "full";
+    }
     for (const row of rows) this.rows.push(row);
     for (const session of sessions) this.#sessions.add(session);
-    this.#count += records.length;
+    this.#count += records.length + contents.popped.length;
     this.#bytes += bytes;
     this.#contents.push(contents);
     return "added";

@@ -9,21 +9,23 @@
 import type { Millis } from "../../base/ids.ts";
 import type { KeySlots } from "../../base/slots/key-slots.ts";
 import type { Reply } from "../../base/reply.ts";
+import { FEATURES } from "../feature-level.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { MovedReceipt, MovedReceipts } from "../moves/packet.ts";
 import { decodeError } from "../replies/result-encoding.ts";
 import { someSlot } from "./key-marks.ts";
 import type { ReceiptContents } from "./receipt.ts";
-import { hasWaiter } from "./receipt.ts";
+import { hasWaiter, holdsElement } from "./receipt.ts";
 import { firstAfter } from "./receipt-table.ts";
 import type { Copy } from "./wait-record.ts";
 
 /**
  * Returns the newest receipts of `slots` that fit in `bytesMax`, with horizons that cover all others. Returns undefined
- * if there is nothing to move. The receipts of waiters always move, see {@link movedReceiptBytes}.
+ * if there is nothing to move. The receipts of waiters and of undelivered elements always move, so the caller must
+ * leave room for them: see {@link movedReceiptBytes} and {@link packetBytesOf}.
  */
 export function exportReceipts(
-  { receipts: table }: Keyspace,
+  { receipts: table, level }: Keyspace,
   slots: KeySlots,
   bytesMax: number,
 ): MovedReceipts | undefined {
@@ -40,8 +42,10 @@ export function exportReceipts(
     if (isMoving(receipt.wait.slot)) table.put(withoutWait);
     else all[at] = withoutWait;
   }
-  const found = all.filter((receipt) => !hasWaiter(receipt));
-  const receipts = all.filter(hasWaiter).map(toMoved);
+  const mustMove = (receipt: ReceiptContents): boolean =>
+    hasWaiter(receipt) || (level >= FEATURES.keptElements && holdsElement(receipt));
+  const found = all.filter((receipt) => !mustMove(receipt));
+  const receipts = all.filter(mustMove).map(toMoved);
   let bytes = receipts.reduce((sum, moved) => sum + JSON.stringify(moved).length + 1, 0);
   for (let newest = found.at(-1); newest !== undefined; newest = found.at(-1)) {
     const moved = toMoved(newest);
@@ -59,7 +63,11 @@ export function exportReceipts(
 /** Returns the room that a packet needs for the receipt of a waiter. */
 export function movedReceiptBytes({ receipts }: Keyspace, waiter: Copy): number {
   const receipt = receipts.ofCopy(waiter);
-  return receipt === undefined ? 0 : JSON.stringify(toMoved(receipt)).length + 1;
+  return receipt === undefined ? 0 : packetBytesOf(receipt);
+}
+
+export function packetBytesOf(receipt: ReceiptContents): number {
+  return JSON.stringify(toMoved(receipt)).length + 1;
 }
 
 /** `shiftMs` converts the source's group time to that of this group. */

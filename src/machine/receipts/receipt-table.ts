@@ -1,6 +1,7 @@
 /**
  * Stores the receipts of one group. A receipt ends when its stream releases it, when it expires, or when the memory for
- * receipts is full. The last two raise the horizon of its user [S1].
+ * receipts is full. The last two raise the horizon of its user [S1]. A receipt with an undelivered element is never
+ * evicted, and has a limit of its own (`kept-elements.ts`).
  */
 import type { CommandName } from "../../base/identity/command-name.ts";
 import type { Millis, WallMillis } from "../../base/ids.ts";
@@ -11,8 +12,11 @@ import {
   RECEIPTS_MEMORY_SHARE,
 } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
+import { databaseOfSlot } from "../../base/slots/key-slots.ts";
 import type { Documents } from "../checkpoint/documents.ts";
 import type { Entry } from "../entry.ts";
+import { FEATURES } from "../feature-level.ts";
+import type { KeptElements } from "../locks/pops/kept-elements.ts";
 import { RowList } from "../keyspace/row-list.ts";
 import type { RowLedger } from "../checkpoint/row-ledger.ts";
 import { NOT_STORED } from "../checkpoint/row-ledger.ts";
@@ -21,6 +25,7 @@ import { MARK_BYTES } from "./key-marks.ts";
 import type { CommandId, Receipt, ReceiptContents, ReceiptRow, WaitReceipt } from "./receipt.ts";
 import {
   hasWaiter,
+  holdsElement,
   isWaitReceipt,
   markOfReceipt,
   receiptBytes,
@@ -37,6 +42,15 @@ class UserReceipts {
   /** By stream, in ascending order of offset. Do not rely on the order of the streams, which can differ between replicas. */
   readonly streams = new Map<string, Receipt[]>();
   bytes = 0;
+  /** The part of {@link bytes} that receipts with an element have. */
+  elementBytes = 0;
+}
+
+interface Host {
+  readonly level: number;
+  readonly documents: Documents;
+  readonly keptElements: KeptElements;
+  readonly limits: { readonly entryBytesMax: number };
 }
 
 const NONE: readonly Receipt[] = [];
@@ -47,21 +61,26 @@ export class ReceiptTable {
   readonly all = new RowList<Receipt>();
   /** The leader's stamp clock in the current entry. */
   stampMs: WallMillis = 0;
+  /** The receipts with an undelivered element, in an order that can differ between replicas. */
+  readonly withElements = new Set<WaitReceipt>();
+  readonly #host: Host;
   readonly #rows: RowLedger;
   readonly #keptMs: Millis;
   readonly #users = new Map<string, UserReceipts>();
   /** The receipts of named waits, by the ID of their origin and by that of their claimant. */
   readonly #byCopy = new Map<string, WaitReceipt>();
   #bytes = 0;
+  #elementBytes = 0;
   /** The next checkpoint writes the receipts with a higher row ID. */
   #cleanThrough = 0;
   #dirtySize = 0;
   #highestStampMs: WallMillis = 0;
 
-  constructor(rows: RowLedger, documents: Documents, keptMs: Millis = RECEIPT_KEPT_MS) {
+  constructor(rows: RowLedger, host: Host, keptMs: Millis = RECEIPT_KEPT_MS) {
+    this.#host = host;
     this.#keptMs = keptMs;
     this.#rows = rows;
-    this.horizons = new Horizons(documents);
+    this.horizons = new Horizons(host.documents);
   }
 
   get bytes(): number {
@@ -127,8 +146,17 @@ export class ReceiptTable {
     const receipt = this.ofCopy(waiter);
     if (receipt === undefined) return waiter;
     const wait = { ...receipt.wait, state: end.state, endsMs: end.endsMs };
-    this.put({ ...receipt, ranMs: end.nowMs, reply: storableWaitReply(end.reply), wait });
+    const reply = storableWaitReply(end.reply, { kinds: receipt.kinds, level: this.#host.level });
+    this.put({ ...receipt, ranMs: end.nowMs, reply, wait });
     return wait.claimant;
+  }
+
+  /** Drops the element of a pop whose agent has received it from `copy`. The receipt still rejects late copies. */
+  elementDelivered(copy: Copy): void {
+    const receipt = this.ofCopy(copy);
+    if (receipt === undefined || !holdsElement(receipt)) return;
+    this.put({ ...receipt, reply: undefined });
+    this.limit(this.#host.limits.entryBytesMax);
   }
 
   /** Drops the earlier receipts that a command releases. */
@@ -166,13 +194,21 @@ export class ReceiptTable {
   /** Drops the oldest receipts of the users that have the most, so that no user can displace a smaller one's [S6]. */
   limit(groupBytesMax: number): void {
     const bytesMax = Math.min(groupBytesMax * RECEIPTS_MEMORY_SHARE, RECEIPTS_BYTES_MAX);
-    if (this.#bytes <= bytesMax) return;
-    const share = this.#largestShare(bytesMax * KEPT_WHEN_FULL);
-    const excess = new Map([...this.#users].map(([user, { bytes }]) => [user, bytes - share]));
+    const keepsElements = this.#host.level >= FEATURES.keptElements;
+    if (this.#bytes - (keepsElements ? this.#elementBytes : 0) <= bytesMax) return;
+    const sizes = [...this.#users].map(
+      ([user, { bytes, elementBytes }]) =>
+        [user, keepsElements ? bytes - elementBytes : bytes] as const,
+    );
+    const share = largestShare(
+      sizes.map(([, bytes]) => bytes),
+      bytesMax * KEPT_WHEN_FULL,
+    );
+    const excess = new Map(sizes.map(([user, bytes]) => [user, bytes - share]));
     const dropped: Receipt[] = [];
     this.all.visitAfter(0, (receipt) => {
       const bytes = excess.get(receipt.user) ?? 0;
-      if (bytes <= 0 || hasWaiter(receipt)) return true;
+      if (bytes <= 0 || hasWaiter(receipt) || (keepsElements && holdsElement(receipt))) return true;
       excess.set(receipt.user, bytes - receipt.bytes);
       dropped.push(receipt);
       return true;
@@ -242,6 +278,7 @@ export class ReceiptTable {
     if (isWaitReceipt(receipt)) {
       this.#byCopy.set(idOfCopy(receipt.wait.origin), receipt);
       this.#byCopy.set(idOfCopy(receipt.wait.claimant), receipt);
+      this.#countElement(owner, receipt, 1);
     }
     if (stamp > this.#highestStampMs) this.#highestStampMs = stamp;
     owner.bytes += bytes;
@@ -272,6 +309,7 @@ export class ReceiptTable {
     if (receipt.wait !== undefined) {
       this.#byCopy.delete(idOfCopy(receipt.wait.origin));
       this.#byCopy.delete(idOfCopy(receipt.wait.claimant));
+      this.#countElement(owner, receipt, -1);
     }
     owner.bytes -= receipt.bytes;
     this.#bytes -= receipt.bytes;
@@ -279,22 +317,31 @@ export class ReceiptTable {
     if (receipt.isStored) this.#rows.remove(receipt.row, markOfReceipt(receipt));
   }
 
+  #countElement(owner: UserReceipts, receipt: Receipt, sign: 1 | -1): void {
+    if (!holdsElement(receipt)) return;
+    owner.elementBytes += sign * receipt.bytes;
+    this.#elementBytes += sign * receipt.bytes;
+    if (sign === 1) this.withElements.add(receipt);
+    else this.withElements.delete(receipt);
+    const db = databaseOfSlot(receipt.wait.slot);
+    this.#host.keptElements[sign === 1 ? "add" : "remove"](db, receipt.reply ?? null);
+  }
+
   #removeStream(owner: UserReceipts, { user, stream }: Pick<CommandId, "user" | "stream">): void {
     owner.streams.delete(stream);
     if (owner.streams.size === 0) this.#users.delete(user);
   }
+}
 
-  /** Returns the most bytes that each user can keep if all of them together may keep `totalBytes`. */
-  #largestShare(totalBytes: number): number {
-    const sizes = [...this.#users.values()].map(({ bytes }) => bytes).sort((a, b) => a - b);
-    let left = totalBytes;
-    for (const [at, bytes] of sizes.entries()) {
-      const share = Math.floor(left / (sizes.length - at));
-      if (bytes > share) return share;
-      left -= bytes;
-    }
-    return Infinity;
+/** Returns the most bytes that each user can keep if all of them together may keep `totalBytes`. */
+function largestShare(sizes: number[], totalBytes: number): number {
+  let left = totalBytes;
+  for (const [at, bytes] of sizes.sort((a, b) => a - b).entries()) {
+    const share = Math.floor(left / (sizes.length - at));
+    if (bytes > share) return share;
+    left -= bytes;
   }
+  return Infinity;
 }
 
 /** Returns the index of the first receipt with a higher offset. */

@@ -9,6 +9,8 @@ import {
 import type { Reply } from "../../base/reply.ts";
 import { isError } from "../../base/reply.ts";
 import type { Digest } from "../checks/digest.ts";
+import { FEATURES } from "../feature-level.ts";
+import { hasElement } from "../locks/pops/kept-elements.ts";
 import type { StoredReply } from "../replies/reply-content.ts";
 import { digestReply, replyBytes } from "../replies/reply-content.ts";
 import { COPY, extendRow, rowFormat } from "../checkpoint/row-fields.ts";
@@ -43,6 +45,15 @@ export function isWaitReceipt(receipt: ReceiptContents | undefined): receipt is 
 /** The receipt of a queued request lives as long as its waiter, whose limits cover it. */
 export function hasWaiter({ wait }: ReceiptContents): boolean {
   return wait?.state === "queued";
+}
+
+/** True if the receipt has a popped element that its agent is not known to have received. */
+export function holdsElement(receipt: ReceiptContents): receipt is WaitReceipt {
+  return receipt.wait !== undefined && isPop(receipt) && hasElement(receipt.reply);
+}
+
+export function isPop({ kinds }: Pick<ReceiptContents, "kinds">): boolean {
+  return kinds.endsWith("element-pop");
 }
 
 export interface Receipt extends ReceiptContents {
@@ -102,7 +113,12 @@ export function storableReply(reply: Reply): Reply | undefined {
   return replyBytes(reply, RECEIPT_REPLY_BYTES_MAX) <= RECEIPT_REPLY_BYTES_MAX ? reply : undefined;
 }
 
-export function storableWaitReply(reply: Reply): Reply | undefined {
+/** A popped element exists nowhere else, so it is stored whatever its size. */
+export function storableWaitReply(
+  reply: Reply,
+  { kinds, level }: { readonly kinds: string; readonly level: number },
+): Reply | undefined {
+  if (level >= FEATURES.keptElements && isPop({ kinds })) return reply;
   const bytesMax = RECEIPT_WAIT_REPLY_BYTES_MAX;
   return replyBytes(reply, bytesMax) <= bytesMax ? reply : undefined;
 }

@@ -19,7 +19,10 @@ export interface LockConnection {
     lockSession: LockSession | null;
   };
   /** Set if the client is behind an agent. */
-  readonly stream?: Pick<ConnectionStream, "waitSession" | "sessionTag" | "waitedMs"> | null;
+  readonly stream?: Pick<
+    ConnectionStream,
+    "waitSession" | "sessionTag" | "waitedMs" | "afterDelivery"
+  > | null;
   /** Called once, when the client can no longer receive replies. */
   onGone: (() => void) | null;
   /** Replies to the command at once. */

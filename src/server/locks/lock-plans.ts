@@ -9,7 +9,7 @@ import type { Reply } from "../../base/reply.ts";
 import type { LockPlan } from "../../commands/plan.ts";
 import type { LockPort } from "../../commands/server-port.ts";
 import type { Group } from "../../group/group.ts";
-import { elementOperation } from "../../machine/locks/pops/elements.ts";
+import { elementOperation, hasElement, sizeClassOf } from "../../machine/locks/pops/elements.ts";
 import { ticketId } from "../../machine/locks/tickets/ticket-id.ts";
 import { aboutTicket } from "../../router/lane.ts";
 import { isWait } from "../../router/lock-replies.ts";
@@ -102,7 +102,18 @@ export class LockPlans {
     const sink = connection.block(
       this.#log?.noteWait(connection.session, operation, finish) ?? finish,
     );
-    const request = locks.requests.ask(session, { group, operation }, sink);
+    const resolve = (reply: Reply): void => {
+      if (hasElement(reply) && request !== null) {
+        const report = (): void => locks.deliveries.add(request, sizeClassOf(reply) === "large");
+        if (stream === null) report();
+        else stream.afterDelivery(report);
+      }
+      sink.resolve(reply);
+    };
+    const stream = (sink.context?.name?.attempt === undefined ? null : connection.stream) ?? null;
+    const ownSink = operation.kind === "element" ? { context: sink.context, resolve } : sink;
+    // An error can arrive before `ask` returns, but an element cannot.
+    const request = locks.requests.ask(session, { group, operation }, ownSink);
     if (request !== null) connection.blockedBy(request);
   }
 

@@ -42,6 +42,8 @@ export interface ConnectionStream {
   sessionTag(): string;
   /** Returns how long the current command has waited on other nodes. */
   waitedMs(): Millis;
+  /** Calls `task` once the agent has the reply to the named wait that blocks the connection, if it ever does. */
+  afterDelivery(task: () => void): void;
   /** Called instead of replying to the blocked command, when this node stops or its grant has ended undelivered. */
   waitStopped(): void;
   /** Returns false if the message must not be sent. */

@@ -18,6 +18,7 @@ export class StreamTies {
   readonly #handle: number;
   readonly #link: { send(frame: TieFrame): void };
   readonly #clock: { nowMs(): Millis };
+  readonly #echoes = new Map<number, () => void>();
   #asked: { readonly offset: number; readonly atMs: Millis; readonly tied: () => void } | null =
     null;
 
@@ -33,8 +34,23 @@ export class StreamTies {
     this.#link.send({ kind: "tie", handle: this.#handle, offset });
   }
 
+  /**
+   * Calls `echoed` once the agent has read all frames that were sent so far. The command at `offset` must be the last one
+   * that has started, and must be answered in those frames, so that the tie does not bind the agent.
+   */
+  echo(offset: number, echoed: () => void): void {
+    this.#echoes.set(offset, echoed);
+    this.#link.send({ kind: "tie", handle: this.#handle, offset });
+  }
+
   /** Returns false if the agent has broken the protocol. */
   confirmed(offset: number): boolean {
+    const echoed = this.#echoes.get(offset);
+    if (echoed !== undefined) {
+      this.#echoes.delete(offset);
+      echoed();
+      return true;
+    }
     const asked = this.#asked;
     if (asked?.offset !== offset) return false;
     this.#asked = null;

@@ -2,6 +2,9 @@
  * Stores the replies to blocking pops for a short time. If the leader fails before it delivers a reply, the client's
  * node fetches it from the next leader (see `find-request.ts`). Otherwise the popped element would be lost. Lock grants
  * need no stored reply, because the holder record contains the same information.
+ *
+ * A reply with an element stays until it is delivered or expires, see `kept-elements.ts`. Any other may be evicted, as may
+ * one that was stored below the feature `keptElements`. A named pop has its element in its receipt instead.
  */
 import type { Millis, NodeId } from "../../../base/ids.ts";
 import {
@@ -16,6 +19,7 @@ import { replyBytes } from "../../replies/reply-content.ts";
 import type { LockLedger } from "../lock-ledger.ts";
 import { LockRecord } from "../lock-records.ts";
 import type { LockWithdrawOperation } from "../lock-operation.ts";
+import type { KeptElements } from "./kept-elements.ts";
 
 type RequestId = Pick<LockWithdrawOperation, "node" | "boot" | "request">;
 
@@ -27,14 +31,17 @@ export class ElementAnswer extends LockRecord {
   readonly endsMs: Millis;
   /** The stored reply, as a one-element list so that it can share the encoding of forwarded replies. */
   readonly replies: readonly StoredReply[];
+  /** The database of an element that is kept until its delivery, in decimal. Absent if the reply may be evicted. */
+  readonly keptIn?: string | undefined;
 
-  constructor(row: number, from: RequestId & Pick<ElementAnswer, "endsMs" | "replies">) {
+  constructor(row: number, from: RequestId & Pick<ElementAnswer, "endsMs" | "replies" | "keptIn">) {
     super(row);
     this.node = from.node;
     this.boot = from.boot;
     this.request = from.request;
     this.endsMs = from.endsMs;
     this.replies = from.replies;
+    this.keptIn = from.keptIn;
   }
 }
 
@@ -42,9 +49,14 @@ export class ElementAnswers {
   readonly #ledger: LockLedger;
   /** In insertion order, which is also the order of the deadlines. */
   readonly #byRequest = new Map<string, ElementAnswer>();
+  /** The replies that may be evicted, in the same order. */
+  readonly #evictable = new Set<ElementAnswer>();
+  /** The size of those replies. */
   #bytes = 0;
+  readonly #kept: KeptElements;
 
-  constructor(ledger: LockLedger) {
+  constructor(ledger: LockLedger, kept: KeptElements) {
+    this.#kept = kept;
     this.#ledger = ledger;
   }
 
@@ -55,13 +67,14 @@ export class ElementAnswers {
   keep(
     requestId: RequestId,
     reply: Reply,
-    times: { readonly endsMs: Millis; readonly nowMs: Millis },
+    terms: Pick<ElementAnswer, "endsMs" | "keptIn"> & { readonly nowMs: Millis },
   ): void {
     const { node, boot, request } = requestId;
+    const { endsMs, keptIn, nowMs } = terms;
     const replies = [{ sequence: 0, reply }];
     const row = this.#ledger.nextRowId();
-    const answer = new ElementAnswer(row, { node, boot, request, endsMs: times.endsMs, replies });
-    answer.deadlineMs = times.nowMs + ELEMENT_ANSWER_KEPT_MS;
+    const answer = new ElementAnswer(row, { node, boot, request, endsMs, replies, keptIn });
+    answer.deadlineMs = nowMs + ELEMENT_ANSWER_KEPT_MS;
     this.#ledger.markDirty(answer);
     this.#add(answer);
     this.#dropAbove(ELEMENT_ANSWERS_BYTES_MAX);
@@ -83,8 +96,8 @@ export class ElementAnswers {
   #dropAbove(bytesMax: number, countLeast = 0): void {
     // Return early, because creating a Map iterator is slow after many deletions.
     if (this.#bytes <= bytesMax) return;
-    for (const oldest of this.#byRequest.values()) {
-      if (this.#bytes <= bytesMax || this.#byRequest.size <= countLeast) return;
+    for (const oldest of this.#evictable) {
+      if (this.#bytes <= bytesMax || this.#evictable.size <= countLeast) return;
       this.forget(oldest);
     }
   }
@@ -95,7 +108,8 @@ export class ElementAnswers {
 
   forget(answer: ElementAnswer): void {
     this.#byRequest.delete(idOf(answer));
-    this.#count(-bytesOf(answer));
+    if (this.#evictable.delete(answer)) this.#count(-bytesOf(answer));
+    else this.#kept.remove(Number(answer.keptIn), replyOf(answer));
     this.#ledger.heap.remove(answer);
     this.#ledger.removeRow(answer);
   }
@@ -109,7 +123,10 @@ export class ElementAnswers {
 
   #add(answer: ElementAnswer): void {
     this.#byRequest.set(idOf(answer), answer);
-    this.#count(bytesOf(answer));
+    if (answer.keptIn === undefined) {
+      this.#evictable.add(answer);
+      this.#count(bytesOf(answer));
+    } else this.#kept.add(Number(answer.keptIn), replyOf(answer));
     this.#ledger.heap.push(answer);
   }
 
@@ -123,8 +140,10 @@ function idOf({ node, boot, request }: RequestId): string {
   return `${node}.${boot}.${request}`;
 }
 
-function bytesOf({ replies }: ElementAnswer): number {
-  return (
-    LOCK_WAITER_OVERHEAD_BYTES + replyBytes(replies[0]?.reply ?? null, ELEMENT_ANSWERS_BYTES_MAX)
-  );
+function replyOf({ replies }: ElementAnswer): Reply {
+  return replies[0]?.reply ?? null;
+}
+
+function bytesOf(answer: ElementAnswer): number {
+  return LOCK_WAITER_OVERHEAD_BYTES + replyBytes(replyOf(answer), ELEMENT_ANSWERS_BYTES_MAX);
 }
