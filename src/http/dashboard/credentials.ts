@@ -1,14 +1,14 @@
 /**
- * The login of this tab. It is kept in memory, and in the tab's storage only while the page reloads. Browsers restore
- * that storage when a closed tab is reopened, so a stored login expires after a few seconds.
+ * The login of this page. It is kept only in memory, so a reload asks for the password again. Browsers write every kind
+ * of storage to disk, including `sessionStorage`.
  */
 import { ifPermitted } from "./storage.ts";
 
-const KEY = "login";
-const RELOAD_MS = 10_000;
-
 /** The Authorization header, or null before a login. */
-let login: string | null = takeStored();
+let login: string | null = null;
+
+// The page of 0.15 stores its password here when it is reloaded.
+ifPermitted(() => sessionStorage.removeItem("login"));
 
 export function currentLogin(): string | null {
   return login;
@@ -30,17 +30,7 @@ export function basicAuthorization(user: string, password: string): string {
   return `Basic ${btoa(String.fromCharCode(...new TextEncoder().encode(`${user}:${password}`)))}`;
 }
 
-function takeStored(): string | null {
-  return ifPermitted(() => {
-    const [leftMs, stored] = JSON.parse(sessionStorage.getItem(KEY) ?? "[0]") as [number, string];
-    sessionStorage.removeItem(KEY);
-    return Math.abs(Date.now() - leftMs) < RELOAD_MS ? stored : null;
-  });
-}
-
 addEventListener("pagehide", () => {
-  if (login !== null)
-    ifPermitted(() => sessionStorage.setItem(KEY, JSON.stringify([Date.now(), login])));
   login = null;
 });
 

@@ -13,7 +13,7 @@ import { RespClient } from "../../support/resp-client.ts";
 import { suite } from "../../support/suite.ts";
 import { until } from "../../support/until.ts";
 import { INCIDENT_KEY, playIncident } from "./incident.ts";
-import { loaded, SCREENS, withStage, type Stage } from "./stage.ts";
+import { loaded, logIn, SCREENS, withStage, type Stage } from "./stage.ts";
 
 const HASH_LOCK = "redis.call('hset', KEYS[1], ARGV[1], 1) redis.call('pexpire', KEYS[1], 600000)";
 const LEASE = ["PX", 600_000] as const;
@@ -651,6 +651,9 @@ suite(
 
             await page.clock.install();
             await page.goto(`${stage.origin}/?reloaded#/lock?key=guarded`);
+            await button(page, "Log in").click();
+            await logIn(page, "reader:x");
+            await button(page, "Log out").waitFor();
             await card(page, "Holders").getByText("worker-1").waitFor();
             const unanswered = new Set<string>();
             await page.route("**/v1/**", (route) => {

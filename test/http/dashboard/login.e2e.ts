@@ -48,20 +48,29 @@ const form = (page: Page) => page.getByRole("form", { name: "Log in" });
 suite(
   "http/dashboard/login",
   (test) => {
-    test("a login lasts through a reload, and ends with the logout, the tab or the password", async () => {
+    test("a login ends with a reload, the logout, the tab or the password, and is never stored", async () => {
       await withTenants(async (browser, origin, admin) => {
         await admin.call("ACL", "SETUSER", "default", ">x");
         const page = await browser.newPage();
+        // The page could delete an item again, but the browser's files would keep it.
+        await page.addInitScript(`const store = Storage.prototype.setItem;
+          Storage.prototype.setItem = function (key, value) {
+            window.name += value;
+            store.call(this, key, value);
+          };`);
         await page.goto(`${origin}/#/locks`);
         await logIn(page, "shop:wrong");
         await page.getByRole("alert").getByText("The user or password is wrong").waitFor();
         await logIn(page, `shop:${PASSWORD}`);
         await page.getByText("shop-lock").waitFor();
         await page.reload();
+        await logIn(page, `shop:${PASSWORD}`);
         await page.getByText("shop-lock").waitFor();
 
         assert.equal(await browser.storageState(), { cookies: [], origins: [] });
-        assert.is(await page.evaluate("sessionStorage.getItem('login')"), null);
+        const stored = await page.evaluate<string>("window.name");
+        for (const secret of [PASSWORD, Buffer.from(`shop:${PASSWORD}`).toString("base64")])
+          assert.not.ok(stored.includes(secret));
         const other = await browser.newPage();
         await other.goto(origin);
         await form(other).waitFor();
@@ -87,7 +96,6 @@ suite(
         await button(page, "Log out").waitFor();
 
         await page.goto(`${origin}/livez`);
-        await page.clock.setSystemTime(Date.now() + 60_000);
         await page.goBack();
         await form(page).waitFor();
       });
