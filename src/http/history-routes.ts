@@ -68,7 +68,10 @@ export function historyRoutes(routes: FastifyInstance, answer: Answer): void {
       if (codes.size > 0) void reply.header("paxlock-warnings", [...codes].join(", "));
       if (found.cursor !== null) void reply.header("paxlock-cursor", found.cursor);
       void reply.type("text/csv; charset=utf-8").header("x-content-type-options", "nosniff");
-      return (query.at === undefined ? eventsCsv : stateCsv)(found, zone);
+      // Pages are joined into one file, and the first has the warnings about the whole period.
+      const isFirst = query.cursor === undefined;
+      const warnings = found.warnings.filter(({ code }) => isFirst || code === "clock");
+      return (query.at === undefined ? eventsCsv : stateCsv)({ ...found, warnings }, zone);
     });
   });
 }

@@ -155,6 +155,11 @@ async function checkCommandLine({ port }: Paxlock): Promise<void> {
   const csv = await run("--escaped", "\\xff\\x1b[2J", "--csv");
   assert.match(csv.stdout, `,rejected,,0,\\xff\\x1b[2J,'${FORMULA},`);
   assert.match(csv.stdout, ',"a\\x3b=1,""b""",');
+  const cut = await run("job", "--cluster", "old", "--csv");
+  assert.match(
+    cut.stdout,
+    /,warning,.*unverified: [^]*,warning,.*limit: There may be older events/,
+  );
   const old = await run("job", "--cluster", "old", "--limit", "1001", "--json");
   const { events, cursor } = JSON.parse(old.stdout) as HistoryAnswer;
   assert.equal([events.length, events[0]?.sequence, cursor !== null], [1_001, 2, true]);
@@ -171,8 +176,16 @@ async function checkHttp(port: number): Promise<void> {
   assert.equal([first.holds.length, second.holds.length, second.cursor], [2, 0, null]);
   assert.equal(tokensOf(await page("key=job&tenant=shop")), ["6"]);
   const csv = await get("key=job&format=csv&count=1&zone=Asia/Tokyo");
-  assert.match(await csv.text(), /^time,event,.*\r\n\S+\+09:00,released,.*\r\n$/);
+  assert.match(
+    await csv.text(),
+    /^time,event,.*\r\n\S+\+09:00,released,.*\r\n,warning,.*unverified: .*\r\n$/,
+  );
   assert.ok(csv.headers.has("paxlock-cursor"));
+  const early = "key=job&format=csv&count=1&from=2001-01-01";
+  const newest = await get(early);
+  assert.match(await newest.text(), /,warning,.*before-start: /);
+  const older = await get(`${early}&cursor=${newest.headers.get("paxlock-cursor")}`);
+  assert.not.match(await older.text(), ",warning,");
   assert.is((await get("from=soon")).status, 400);
   const pasted = "2026-03-03T03:12:00.000+01:00";
   assert.is((await page(`key=job&at=${pasted}`)).toMs, Date.parse(pasted));

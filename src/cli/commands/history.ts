@@ -55,7 +55,10 @@ export const HISTORY_COMMAND = {
       default: String(LOCKS_SHOWN.default),
     },
     { name: "json", meaning: "Prints one line of JSON, in the format of the HTTP API." },
-    { name: "csv", meaning: "Prints CSV. Warnings go to standard error." },
+    {
+      name: "csv",
+      meaning: "Prints CSV. Warnings are its last rows, and also go to standard error.",
+    },
     {
       name: "escaped",
       meaning:

@@ -19,6 +19,13 @@ import { eventsText, notesOf, stateText } from "./history-text.ts";
 /** Longer than a node waits for the database, so that the node's error arrives first. */
 const REPLY_MS = 40_000;
 
+const DEFAULT_LIMIT = {
+  code: "limit",
+  message: "There may be older events, because --limit was not given",
+  fromMs: null,
+  toMs: null,
+};
+
 export async function history(argv: readonly string[]): Promise<void> {
   if (argv[0] === "check") {
     // Without a URL, "check" is the key of a lock.
@@ -102,7 +109,9 @@ function print(answer: HistoryAnswer, zone: TimeZone, { own, operands }: SplitOp
   const notes = notesOf(answer, zone);
   if (own.has("json")) process.stdout.write(`${JSON.stringify({ zone: zone.name, ...answer })}\n`);
   else if (own.has("csv")) {
-    process.stdout.write((isState ? stateCsv : eventsCsv)(answer, zone));
+    const isCut = answer.cursor !== null && !own.has("limit");
+    const warnings = [...answer.warnings, ...(isCut ? [DEFAULT_LIMIT] : [])];
+    process.stdout.write((isState ? stateCsv : eventsCsv)({ ...answer, warnings }, zone));
     for (const note of notes) warn(note);
   } else {
     const lines = isState ? stateText(answer, zone) : eventsText(answer, zone, operands.length > 0);

@@ -284,8 +284,13 @@ suite(
           const rows = (await readFile(await (await saving).path(), "utf8")).trim().split("\r\n");
           assert.equal(
             rows.map((row) => row.split(",")[1]),
-            ["event", ...Array.from({ length: 501 }, () => ["granted", "released"]).flat()],
+            [
+              "event",
+              ...Array.from({ length: 501 }, () => ["granted", "released"]).flat(),
+              "warning",
+            ],
           );
+          assert.match(rows.at(-1) ?? "", "before-start: The history does not reach back this far");
         });
         await app.call("DEL", "cron:JOB[1]");
       }),
@@ -744,6 +749,8 @@ suite(
             const history = async (): Promise<string> =>
               (await fetch(`${stage.origin}/v1/history?count=1`)).text();
             await until("the gap is stored", async () => (await history()).includes('"gap"'));
+            const csv = await fetch(`${stage.origin}/v1/history?key=job&format=csv`);
+            assert.match(await csv.text(), /,warning,.*gap: Events were lost/);
             await page.goto(stage.origin);
             await problems.getByText("The history has a gap").waitFor();
 

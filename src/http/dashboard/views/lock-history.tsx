@@ -93,7 +93,8 @@ export function LockHistory({
             {answer.cursor !== null && (
               <p class="note warning">
                 This period has more than {count(HISTORY_COUNT.max)} events, and only the newest are
-                shown. Zoom in to see earlier ones, or download the CSV, which has all.
+                shown. Zoom in to see earlier ones, or download the CSV, which has all recorded
+                events and lists any gaps.
               </p>
             )}
             {answer.warnings
