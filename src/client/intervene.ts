@@ -7,7 +7,7 @@ import type { Tools } from "./tools.ts";
 export interface InterveneOptions {
   /** A note for the holders and the history. */
   readonly reason?: string;
-  /** Does nothing unless one of the holders has this token. Without it, a lost reply is not retried. */
+  /** Affects only the holder with this token, if there is one. Without it, a lost reply is not retried. */
   readonly token?: bigint;
 }
 

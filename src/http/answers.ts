@@ -74,13 +74,22 @@ function ofCommand(answers: Answers): Answers {
 }
 
 const notice = orNull(
-  object("Intervention", {
-    reason: text,
-    by: text,
-    agoMs: number,
-    byClientName: text,
-    byUser: text,
-  }),
+  object(
+    "Intervention",
+    {
+      reason: text,
+      by: text,
+      agoMs: number,
+      byClientName: text,
+      byUser: text,
+    },
+    {
+      tokens: {
+        ...list(text),
+        description: "Present if only the holds with these tokens are revoked",
+      },
+    },
+  ),
 );
 
 const client = { clientName: text, user: text };
@@ -468,7 +477,10 @@ const contendedLock = object("ContendedLock", {
       heldMs: number,
       remainingMs: orNull({ ...number, description: "Null without a lease" }),
       closedAgoMs: orNull({ ...number, description: "Null unless its connection has closed" }),
-      sharers: { ...number, description: "The other holders that a break would also remove" },
+      sharers: {
+        ...number,
+        description: "The other holders that a break without a token would also remove",
+      },
     }),
   ),
 });

@@ -303,7 +303,7 @@ export const intervene = (verb: "break" | "revoke") =>
         token: {
           ...text,
           description:
-            "If given, the request succeeds only if one of the holders has this fencing token",
+            "Affects only the holder with this fencing token, and fails if there is none",
         },
       },
     },

@@ -89,6 +89,23 @@ export const CONTRACT = {
     }),
   },
 
+  oneHolder: {
+    title: "a revocation or a break by token spares the other holders",
+    async play({ driver, urls, key, observer }) {
+      const acquire = driver.client(LEASE_MS.unrenewed, urls);
+      const [target, other] = [1, 2].map(() => acquire(key, 0, { shared: true })) as [Job, Job];
+      const [token] = await Promise.all([target.token(), other.token()]);
+      assert.is(await observer.revoke(key, { token }), 1);
+      await target.until("revoked");
+      // A holder that begins to listen late reads the notice.
+      await sleep(500);
+      assert.is(await observer.break(key, { token }), 1);
+      await target.until("notified");
+      assert.equal([other.seen("revoked"), other.seen("notified")], [[], []]);
+      await takeTurns([other]);
+    },
+  },
+
   revoke: {
     title: "a holder learns of a revocation without a renewal, and keeps its lock",
     play: withHolders(async ({ key, observer }, holder) => {

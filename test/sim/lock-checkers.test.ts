@@ -656,6 +656,24 @@ suite("sim/lock-checkers", (test) => {
     tell(checker, told(lockWait(acquire("rw:0", "e")), 13, 14, grant(5)));
   });
 
+  test("a break by token excuses only the holder that it names", () => {
+    const checker = new LockTold(0, 0);
+    for (const [index, owner] of ["a", "b"].entries())
+      tell(
+        checker,
+        told(lockWait(acquire("rw:0", owner, { mode: "shared" })), 0, 1, grant(1 + index)),
+      );
+    const operation = { kind: "lock-break", db: 0, key: "rw:0", reason: "", address: "" } as const;
+    const entry = localEntry({ nowMs: 5, wallMs: 0, operations: [{ ...operation, token: "1" }] });
+    const step = { kind: "applied", node: 1, group: 0, index: 1, isVoid: false, nowMs: 5 } as const;
+    const machine = newMachine();
+    machine.apply(localEntry({ nowMs: 0, wallMs: 0, operations: [] }), 1);
+    feed(checker, { ...step, entry, replies: [1], outcomes: [], machine });
+    fires(/which b holds shared/, () => {
+      tell(checker, told(lockWait(acquire("rw:0", "c")), 7, 8, grant(3)));
+    });
+  });
+
   test("replies that grant more permits than the limit are detected", () => {
     const checker = new LockTold(0, 0);
     const two = { mode: "permits", permits: 1, limit: 2 } as const;

@@ -203,9 +203,12 @@ suite("statistics/access", (test) => {
         const { code, stderr } = await run("break", "--token", token, "--yes", key);
 
         assert.ok(await tokenOf("alive"), key);
-        assert.is(code, key === "fields" ? 0 : 1, stderr);
-        assert.match(text, code === 0 ? `--token ${token}` : "also take it from 1 other holder");
+        assert.equal([code, await tokenOf("crashed")], [0, null], stderr);
+        assert.match(text, `--token ${token}`);
       }
+      await take(admin, "later");
+      for (const key of ["readers", "semaphore", "fields"])
+        assert.match((await run("break", "--yes", key)).stdout, "its 2 holders");
     });
   });
 

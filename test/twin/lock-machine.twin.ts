@@ -1081,16 +1081,23 @@ export class LockMachineTwin {
     const key = this.#store.findLock(db, name);
     if (key === undefined) return 0;
     if (named !== undefined && !key.holders.some((one) => String(one.token) === named)) return 0;
-    const count = key.holders.length;
+    const isOne = named !== undefined && this.#store.level >= FEATURES.breakOneHold;
+    const hit = key.holders.filter((one) => !isOne || String(one.token) === named);
+    const lock = this.#store.lockFor(db, name);
     const note = { reason, by: address, atMs: this.#store.nowMs };
     if (kind === "lock-revoke") {
-      this.#store.lockFor(db, name).revoke = note;
-      for (const holder of key.holders) this.#store.tell("revoked", key, holder, reason);
+      const last = lock.revoke;
+      const wasRevoked = (one: TwinHolder): boolean =>
+        last !== null && (last.tokens?.includes(one.token) ?? one.sinceMs <= last.atMs);
+      const asked = key.holders.filter((one) => hit.includes(one) || wasRevoked(one));
+      const isAll = asked.length === key.holders.length;
+      lock.revoke = isAll ? note : { ...note, tokens: asked.map((one) => one.token) };
+      for (const holder of hit) this.#store.tell("revoked", key, holder, reason);
     } else {
-      this.#store.lockFor(db, name).lastBreak = note;
-      this.#store.endAll(key, "broken", reason);
+      lock.lastBreak = note;
+      for (const holder of hit) this.#store.end(key, holder, "broken", reason);
     }
-    return count;
+    return hit.length;
   }
 
   /** [L19] True if the hold is bound, and all of its sessions are disconnected. */
@@ -1351,8 +1358,9 @@ export class LockMachineTwin {
 
   #note(note: TwinNote | null): Expected {
     if (note === null) return null;
-    const { reason, by, atMs } = note;
-    return { kind: "map", fields: { reason, by, "ago-ms": Math.max(0, this.#store.nowMs - atMs) } };
+    const { reason, by, atMs, tokens } = note;
+    const fields = { reason, by, "ago-ms": Math.max(0, this.#store.nowMs - atMs) };
+    return { kind: "map", fields: tokens ? { ...fields, tokens: tokens.map(String) } : fields };
   }
 
   #queueReply({ db, key, count }: Of<"lock-queue">): Expected {

@@ -355,7 +355,8 @@ function numbered(world: World, choices: Choices): Operation {
 
 function breakByToken(world: World, choices: Choices): Operation {
   const { where } = someHolder(world, choices);
-  const token = someToken(world, choices, where) || "0";
+  const held = world.twin.state.keys.find((one) => one.db === where.db && one.key === where.key);
+  const token = someToken(world, choices, where) || String(held?.holders.at(-1)?.token ?? 0);
   return { ...breakOrRevoke(world, choices), ...where, token } as Operation;
 }
 

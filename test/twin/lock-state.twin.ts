@@ -141,6 +141,8 @@ export interface TwinNote {
   reason: string;
   by: string;
   atMs: number;
+  /** Set if only these holds are revoked. */
+  tokens?: number[];
 }
 
 export interface TwinSession {

@@ -522,6 +522,7 @@ const rowFields: {
     delayUntilMs: time,
     revoke: fc.option(notice),
     lastBreak: fc.option(notice),
+    revokedTokens: text,
   },
   holder: {
     row,
@@ -1056,6 +1057,7 @@ export const goldenLockRows: readonly StateRow[] = [
     delayUntilMs: 86_400_500.25,
     revoke: { reason: "deploy", address: "10.0.0.9:51234", atMs: 86_399_000.25 },
     lastBreak: { reason: ALL_BYTES, address: "", atMs: 0 },
+    revokedTokens: "",
   },
   {
     kind: "lock",
@@ -1068,6 +1070,7 @@ export const goldenLockRows: readonly StateRow[] = [
     delayUntilMs: 0,
     revoke: null,
     lastBreak: null,
+    revokedTokens: "",
   },
   {
     kind: "holder",

@@ -21,7 +21,7 @@ export const BREAK_COMMAND = {
       name: "token",
       placeholder: "token",
       meaning:
-        "Breaks only the hold with this fencing token. Does nothing if that hold has ended, or if other holders share the lock.",
+        "Breaks only the hold with this fencing token. Other holders keep the lock. Does nothing if that hold has ended.",
       default: "all present holders",
     },
     {

@@ -2,7 +2,6 @@
 import type { ContendedLockStats } from "../../admin/contended-lock.ts";
 import { closedText, contentionText, warningText } from "../../admin/contended-lock.ts";
 import { shellWord } from "../init/directory.ts";
-import { plural } from "./locks-text.ts";
 import type { Namespace } from "./namespaces.ts";
 
 /** Explains the warning of a lock, which the first line calls `name`. */
@@ -35,8 +34,6 @@ export function contentionNotes(lock: ContendedLockStats | null, namespace: Name
 
 function breakAdvice({ key, holder }: ContendedLockStats, namespace: Namespace): string[] {
   if (holder === null) return [];
-  if (holder.sharers > 0)
-    return [`A break would also take it from ${plural(holder.sharers, "other holder")}.`];
   const option = typeof namespace === "string" ? ["--tenant", namespace] : ["--db", `${namespace}`];
   // A terminal may not show or copy the invisible characters that the notation leaves unchanged.
   const operand = key.replaceAll(/\p{C}/gu, (text) =>

@@ -7,7 +7,9 @@ import type { Client } from "../../client/client.ts";
 import { RefusedError } from "../../client/errors.ts";
 import type { InterveneOptions } from "../../client/intervene.ts";
 import type { LockInfo } from "../../client/requests/replies.ts";
+import { OTHER_HOLDERS } from "../../commands/error-replies.ts";
 import { quote } from "../../config/values.ts";
+import { FEATURES } from "../../machine/feature-level.ts";
 import { withClient } from "../connection/lock-client.ts";
 import { complain, EXIT, UsageError } from "../output/complain.ts";
 import { confirm } from "../output/confirm.ts";
@@ -33,30 +35,26 @@ export async function breakLock(argv: readonly string[]): Promise<void> {
     }
     const lock = asks ? withHolder(await fetchLock(client, key), token) : null;
     const holds = async () => (asks ? targetsOf(lock) : presentTargets(client, key));
-    const [target = null, ...others] =
-      token === undefined ? await holds() : [{ token: BigInt(token) }];
+    const targets = token === undefined ? await holds() : [{ token: BigInt(token) }];
     const coverage = await searchKey(namespaces, key);
     process.stderr.write(notesText(coverage));
     const name = quote(key) + coverage.where;
-    if (lock !== null && target !== null && !(await isConfirmed(lock, coverage.where))) {
+    if (lock !== null && targets.length > 0 && !(await isConfirmed(lock, coverage.where))) {
       complain("the lock was not broken", EXIT.failed);
       return;
     }
     const sharers = token === undefined ? 0 : await sharersOf(namespaces, key, token);
     if (sharers > 0) {
       complain(
-        `${name} was not broken, because ${plural(sharers, "other holder")} would lose it too; to break every hold, omit --token`,
+        `${name} was not broken, because ${plural(sharers, "other holder")} would lose it too; finish the upgrade of the cluster, or omit --token to break every hold`,
         EXIT.failed,
       );
       return;
     }
     const reason = split.own.get("reason") ?? "";
-    let count = target === null ? 0 : await client.break(key, { ...target, reason });
-    // Hash fields with TTLs are independent locks, so a token breaks only one of them.
-    for (const other of count === 1 ? others : [])
-      count += await client.break(key, { ...other, reason });
+    const count = await breakEach(client, key, { targets, reason, isAll: token === undefined });
     if (count > 0) process.stdout.write(`${name} was taken from ${holders(count)}.\n`);
-    else if (target?.token === undefined) complain(`nobody holds ${name}`, EXIT.failed);
+    else if (targets[0]?.token === undefined) complain(`nobody holds ${name}`, EXIT.failed);
     else complain(`${name} was not broken, because its holder has changed`, EXIT.failed);
   });
 }
@@ -68,8 +66,27 @@ function withHolder(lock: ShownLock | null, token: string | undefined): ShownLoc
   return found.length === 0 ? null : { ...lock, holders: found };
 }
 
-/** Counts the other holders that a break with this token would remove. LOCK.BREAK ends all holds of a shared lock. */
+/** Returns the number of broken holds. `isAll` means that the targets are all holders of the lock. */
+async function breakEach(
+  client: Client,
+  key: string,
+  { targets, reason, isAll }: { targets: InterveneOptions[]; reason: string; isAll: boolean },
+): Promise<number> {
+  let count = 0;
+  try {
+    for (const target of targets) count += await client.break(key, { ...target, reason });
+  } catch (thrown) {
+    const isTooEarly =
+      thrown instanceof RefusedError && thrown.message.includes(OTHER_HOLDERS.text);
+    if (!isAll || !isTooEarly) throw thrown;
+    count += await client.break(key, { reason });
+  }
+  return count;
+}
+
+/** Counts the other holders that a break with this token would remove at a node of the previous release. */
 async function sharersOf(namespaces: Namespaces, key: string, token: string): Promise<number> {
+  if (((await namespaces.featureLevel()) ?? Infinity) >= FEATURES.breakOneHold) return 0;
   const { holders: all = [] } = (await namespaces.client(namespaces.selected).info(key)) ?? {};
   if (all.length < 2 || !all.some((holder) => String(holder.token) === token)) return 0;
   // Only the statistics tell whether the holders are independent fields of a hash.

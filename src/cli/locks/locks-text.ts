@@ -103,7 +103,8 @@ export function infoText(key: string, lock: ShownLock | null, where = ""): strin
     lines.push("", ...table(head, queue.map(waiterCells)));
     if (queue.length < waiters) lines.push(`  and ${waiters - queue.length} more`);
   } else lines.push("", "No queued requests.");
-  if (revoke !== null) lines.push("", interventionText("It was revoked", revoke));
+  const only = revoke?.tokens === undefined ? "" : ` for token ${revoke.tokens.join(", ")}`;
+  if (revoke !== null) lines.push("", interventionText(`It was revoked${only}`, revoke));
   if (lastBreak !== null) lines.push("", interventionText("It was broken", lastBreak));
   const options = optionTexts(lock.options);
   if (options.length > 0) lines.push("", `Options: ${options.join(", ")}.`);

@@ -7,6 +7,7 @@ import { clientSettings, type ClientOptions } from "../../client/options.ts";
 import { NODE_PLATFORM, type Platform } from "../../client/platform.ts";
 import { Requester } from "../../client/requests/requester.ts";
 import { notForTenants } from "../../commands/error-replies.ts";
+import { LEAST_FEATURE_LEVEL } from "../../machine/feature-level.ts";
 
 /** The number of a database, or the name of a tenant. */
 export type Namespace = number | string;
@@ -84,6 +85,18 @@ export class Namespaces {
       return CONTENDED_LOCK.decode(reply) ?? null;
     } catch (thrown) {
       if (thrown instanceof PaxlockError) return null;
+      throw thrown;
+    }
+  }
+
+  /** Returns the cluster's feature level, or null if the user may not read it. */
+  async featureLevel(): Promise<number | null> {
+    try {
+      const { reply } = await this.#requester.send("listing", ["INFO", "server"]);
+      // A node of the previous release does not report it.
+      return Number(/^feature_level:(\d+)/m.exec(String(reply))?.[1] ?? LEAST_FEATURE_LEVEL);
+    } catch (thrown) {
+      if (thrown instanceof RefusedError) return null;
       throw thrown;
     }
   }

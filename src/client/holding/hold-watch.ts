@@ -107,7 +107,9 @@ export class HoldWatch {
     if (isOutdated()) return;
     const holder = info?.holders.find((each) => each.token === token);
     if (holder !== undefined) {
-      if (info?.revoke && info.revoke.agoMs <= holder.sinceMs) revoked(key, info.revoke.reason);
+      const notice = info?.revoke;
+      if (notice && notice.agoMs <= holder.sinceMs && (notice.tokens?.includes(token) ?? true))
+        revoked(key, notice.reason);
       return;
     }
     const brokenAgoMs = info?.lastBreak?.agoMs ?? Infinity;

@@ -38,6 +38,8 @@ export interface LockIntervention {
   readonly byClientName: string;
   /** The user of that connection; empty if it is not known. */
   readonly byUser: string;
+  /** Present if only the holds with these tokens are revoked. */
+  readonly tokens?: readonly bigint[];
 }
 
 /** The state of a lock that has holders, waiters or options. */
@@ -311,7 +313,9 @@ function readHolder(command: string, reply: RawReply): LockHolder {
 function readIntervention(command: string, reply: RawReply | undefined): LockIntervention | null {
   if (reply === undefined || list(reply) === null) return null;
   const fields = map(command, reply);
+  const tokens = list(fields.get("tokens"))?.filter(isToken).map(BigInt);
   return {
+    ...(tokens === undefined ? {} : { tokens }),
     reason: text(fields.get("reason")),
     agoMs: number(fields.get("ago-ms")),
     by: text(fields.get("by") ?? fields.get("address")),

@@ -108,6 +108,7 @@ function serverFields(server: ServerPort, session: Session): readonly Field[] {
     ["uptime_in_seconds", uptime],
     ["uptime_in_days", Math.floor(uptime / SECONDS_PER_DAY)],
     ["config_file", isTenantDatabase(session.db) ? "" : server.configFile],
+    ["feature_level", server.featureLevel()],
   ];
 }
 

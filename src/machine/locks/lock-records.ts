@@ -37,6 +37,11 @@ export interface LockNotice {
   readonly atMs: Millis;
 }
 
+export interface RevokeNotice extends LockNotice {
+  /** The tokens of the revoked holds, separated by spaces. Empty if all holds that existed at `atMs` are revoked. */
+  readonly tokens: string;
+}
+
 /** A deadlock that was broken by rejecting a waiter. */
 export interface DeadlockRecord {
   readonly atMs: Millis;
@@ -108,7 +113,7 @@ export class Lock extends LockRecord implements ItemLock {
   countedOptions: "none" | "held" | "free" = "none";
   /** The lock cannot be acquired until after this group time. 0 means no delay. */
   delayUntilMs: Millis = 0;
-  revoke: LockNotice | null = null;
+  revoke: RevokeNotice | null = null;
   lastBreak: LockNotice | null = null;
   queue: SortedWaiters<Waiter> | null = null;
   /** The cached result of `nextInLine`, or undefined if it must be recomputed. */
@@ -128,6 +133,11 @@ export class Lock extends LockRecord implements ItemLock {
     super(0);
     this.db = db;
     this.key = key;
+  }
+
+  /** The row stores this part of the notice separately. */
+  get revokedTokens(): string {
+    return this.revoke?.tokens ?? "";
   }
 }
 

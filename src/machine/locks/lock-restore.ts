@@ -154,7 +154,7 @@ export class LockRestore {
     lock.limit = row.limit;
     lock.options = isNone ? NO_OPTIONS : row.options;
     lock.delayUntilMs = row.delayUntilMs;
-    lock.revoke = row.revoke;
+    lock.revoke = row.revoke && { ...row.revoke, tokens: row.revokedTokens };
     lock.lastBreak = row.lastBreak;
     lock.storedMark = storedMark;
     this.#keyspace.locks.restoreLock(lock);

@@ -42,6 +42,7 @@ export const LOCK_ROW = rowFormat((fields, from: Lock) => ({
   delayUntilMs: fields.number(from.delayUntilMs),
   revoke: fields.optionalPart(NOTICE, from.revoke),
   lastBreak: fields.optionalPart(NOTICE, from.lastBreak),
+  revokedTokens: fields.lastText(from.revokedTokens),
 }));
 
 const OPTIONS = (fields: RowFields, from: LockOptions): LockOptions => ({

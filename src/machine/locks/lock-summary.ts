@@ -20,7 +20,7 @@ export interface HolderSummary {
   readonly remainingMs: Millis | null;
   /** True if the hold ends with its session, which may have moved to another connection. */
   readonly isBound: boolean;
-  /** The other holders that a break of this hold would also remove. Hash fields with TTLs are independent locks. */
+  /** The other holders that a break without a token would also remove. Hash fields with TTLs are independent locks. */
   readonly sharers: number;
 }
 

@@ -1,6 +1,5 @@
-/** Applies LOCK.RELEASE, LOCK.RENEW, LOCK.BREAK, LOCK.REVOKE and LOCK.SETOPTIONS, and withdraws requests. */
+/** Applies LOCK.RELEASE, LOCK.RENEW and LOCK.SETOPTIONS, and withdraws requests. */
 import type { ErrorReply, Reply } from "../../base/reply.ts";
-import { holderSteps } from "../keyspace/command-steps.ts";
 import { OK } from "../../base/reply.ts";
 import { LOCK_RECORD_OVERHEAD_BYTES } from "../../base/limits.ts";
 import {
@@ -8,19 +7,13 @@ import {
   ENDLESS_RENEWAL,
   HOLD_ENDING,
   leaseTooLong,
-  WRONG_TYPE,
 } from "../error-replies.ts";
-import type { Hash } from "../keyspace/hash.ts";
-import type { Item } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { isStrayString } from "../keyspace/port-exclusion.ts";
 import { confirmIfProvisional } from "../old-data/confirm.ts";
 import type { Operation, OperationOf } from "../operation.ts";
-import type { CollectionHold } from "./libraries/collection-hold.ts";
-import { holdsInOrder } from "./libraries/collection-hold.ts";
 import { cancelWait } from "./end-wait-ungranted.ts";
 import { grantOfRequest } from "./find-request.ts";
-import { formatToken } from "./format-token.ts";
 import type { Grant } from "./grant.ts";
 import {
   deadlineOfGrant,
@@ -33,16 +26,13 @@ import {
   tokenOf,
 } from "./grant.ts";
 import type {
-  LockBreakOperation,
   LockReleaseOperation,
   LockRenewOperation,
   LockSetOptionsOperation,
   LockWithdrawOperation,
 } from "./lock-operation.ts";
-import { wakeRedissonWaiters } from "./libraries/library-keys.ts";
-import { holderCount, holdersOf, isDataCollection } from "./lock-holders.ts";
 import type { Holder } from "./lock-records.ts";
-import { areDefaults, inOrder, lockOf } from "./lock-facts.ts";
+import { areDefaults, lockOf } from "./lock-facts.ts";
 import { NO_OPTIONS, Place } from "./lock-records.ts";
 import { isNxRequest } from "./polling/nx-request.ts";
 import { endAttempt } from "./polling/places.ts";
@@ -159,77 +149,6 @@ export function setOptions(keyspace: Keyspace, operation: LockSetOptionsOperatio
   locks.setOptions(lock, options);
   if (lock.limit !== 0 && lock.options.limit !== 0) lock.limit = lock.options.limit;
   return OK;
-}
-
-/** True if the operation names no token, or the token of a present holder. */
-function isTarget(item: Item, { token }: LockBreakOperation): boolean {
-  if (token === undefined) return true;
-  return holdersOf(item).some((one) => formatToken(one.tokenEpoch, one.tokenCounter) === token);
-}
-
-/** Returns the holds of a collection. Hash fields with TTLs are independent locks, so a token selects one of them. */
-function affectedHolds({ content }: Item, operation: LockBreakOperation): CollectionHold[] {
-  const holds = content?.holds ? holdsInOrder(content.holds) : [];
-  const { token } = operation;
-  if (!content?.leases || token === undefined) return holds;
-  return holds.filter((hold) => formatToken(hold.tokenEpoch, hold.tokenCounter) === token);
-}
-
-/** Deletes only the holders' fields, because the rest of the hash may be an application's data. */
-function breakFields(
-  keyspace: Keyspace,
-  item: Item,
-  holds: readonly CollectionHold[],
-  reason: string,
-): void {
-  const hash = item.content as Hash;
-  for (const { owner } of holds) keyspace.changeContent(item, hash.put(owner, null, "broken"));
-  keyspace.collections.settleKey(item.db, item.key, reason);
-  keyspace.notifyKeyEvent("h", "hdel", item);
-  if (hash.size === 0) keyspace.remove(item, "broken", reason);
-}
-
-/** LOCK.REVOKE and LOCK.BREAK: returns the number of affected holders. */
-export function breakLock(keyspace: Keyspace, operation: LockBreakOperation): Reply {
-  const { locks } = keyspace;
-  const { db, key, reason } = operation;
-  const address = keyspace.client || operation.address;
-  const item = keyspace.lookup(db, key);
-  keyspace.collections.settleKey(db, key);
-  if (isDataCollection(item)) return WRONG_TYPE;
-  keyspace.work.meter(holderSteps(holderCount(item), item?.content ?? null));
-  if (item === null || holderCount(item) === 0 || !isTarget(item, operation)) return 0;
-  const holds = affectedHolds(item, operation);
-  const count = item.content === null ? holderCount(item) : holds.length;
-  const isBreak = operation.kind === "lock-break";
-  const growth = LOCK_RECORD_OVERHEAD_BYTES + key.length + reason.length + address.length;
-  const error = keyspace.limits.checkGrowth(growth);
-  if (error !== null && !isBreak) return error;
-  const lock = locks.lockFor(db, key);
-  locks.change(lock);
-  const notice = { reason, address, atMs: keyspace.nowMs };
-  keyspace.events.senderAddress = address;
-  if (isBreak) {
-    // A break succeeds even when memory is full. Only the record of the break is then omitted.
-    if (error === null) lock.lastBreak = notice;
-    if (item.content?.leases) {
-      breakFields(keyspace, item, holds, reason);
-      lock.revoke = null;
-      return count;
-    }
-    keyspace.collections.endAll(item, "broken", reason);
-    keyspace.remove(item, "broken", reason);
-    if (holds[0] !== undefined) wakeRedissonWaiters(keyspace, item, holds[0]);
-    return count;
-  }
-  lock.revoke = notice;
-  for (const hold of holds) locks.notifier.notifyOfCollectionHold("revoked", item, hold, reason);
-  if (lock.sharedHolders === null)
-    locks.notifier.notifyOfItem("revoked", item, lock.exclusiveHolder, reason);
-  else
-    for (const holder of inOrder(lock.sharedHolders))
-      locks.notifier.notifyOfHolder("revoked", holder, reason);
-  return count;
 }
 
 /**

@@ -211,7 +211,11 @@ func (l *Lock) inspect(key string) {
 		return
 	}
 	since, _ := field(holders[index], "since-ms").(int64)
-	if ago, ok := field(field(r.values[0], "revoke"), "ago-ms").(int64); ok && ago <= since {
+	notice := field(r.values[0], "revoke")
+	if tokens, ok := field(notice, "tokens").([]any); ok && !slices.Contains(tokens, any(token)) {
+		return
+	}
+	if ago, ok := field(notice, "ago-ms").(int64); ok && ago <= since {
 		l.setRevoked()
 	}
 }

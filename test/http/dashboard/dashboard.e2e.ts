@@ -252,6 +252,39 @@ suite(
     );
 
     test(
+      "the dialog of a shared lock asks for a holder, and says whom the break affects",
+      onStage(async (stage) => {
+        const redis = await stage.client("test");
+        const take = (owner: string) => redis.call("LOCK.ACQUIRE", "rw", owner, 600_000, "SHARED");
+        for (const owner of ["reader-1", "reader-2", "reader-3"]) await take(owner);
+        const token = String(await redis.call("LOCK.TOKEN", "rw", "OWNER", "reader-2"));
+        await stage.page("#/lock?key=rw", async (page) => {
+          const breakFor = async (choice: string, effect: string): Promise<void> => {
+            await page.getByLabel("Holder to break").selectOption(choice);
+            await page.getByText(`This takes the lock from ${effect}`).waitFor();
+            await button(page, "Break lock").click();
+            await page.locator("dialog").waitFor({ state: "detached" });
+          };
+          await button(page, "Break").click();
+          await page.getByLabel("Holder to break").waitFor();
+          assert.ok(await button(page, "Break lock").isDisabled());
+          await breakFor(token, `reader-2 (token ${token}). It does not affect 2 other holders.`);
+
+          await button(page, "Break").click();
+          await page.getByLabel("Holder to break").waitFor();
+          await take("later");
+          await breakFor("all", "2 holders. It does not affect 1 other holder.");
+        });
+        const left = ["reader-1", "reader-2", "reader-3", "later"].map((owner) => [
+          "LOCK.RELEASE",
+          "rw",
+          owner,
+        ]);
+        assert.equal(await redis.pipeline(left), [0, 0, 0, 1]);
+      }),
+    );
+
+    test(
       "a search for a free lock leads to its history, whose link and CSV cover the whole period",
       onStage(async (stage) => {
         const app = await stage.tenant("audit");

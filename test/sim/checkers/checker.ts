@@ -20,6 +20,7 @@ export interface MachineView {
   readonly nowMs: number;
   readonly appliedIndex: LogIndex;
   readonly isMidEntry?: boolean;
+  readonly level?: number;
   readonly inspect?: {
     readonly lockVersion: number;
     readonly stateBytes?: number;

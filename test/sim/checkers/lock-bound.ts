@@ -11,6 +11,7 @@
  * LOCK.SESSION RESUME must not return the id of a session that lost a bound lock while its client was
  * disconnected.
  */
+import { FEATURES } from "../../../src/machine/feature-level.ts";
 import type { GroupId, LogIndex, NodeId } from "../../../src/base/ids.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import type { LockCall } from "../lock-history.ts";
@@ -188,7 +189,10 @@ export class LockBound implements Checker {
     // Allowed by locks.md: "LOCK.BREAK passes it to the next waiter by force."
     for (const operation of step.entry.operations) {
       if (operation.kind !== "lock-break") continue;
-      for (const lock of this.#locks) if (lock.key === operation.key) this.#drop(lock);
+      const isOne = (step.machine.level ?? Infinity) >= FEATURES.breakOneHold;
+      const token = isOne ? operation.token : undefined;
+      for (const lock of this.#locks)
+        if (lock.key === operation.key && (token ?? lock.token) === lock.token) this.#drop(lock);
     }
     for (const lock of this.#locks) {
       if (lock.isLost) continue;

@@ -8,6 +8,7 @@
  *
  * Allowed by locks.md: "An open connection does not prove that a bound lock is still held"
  */
+import { FEATURES } from "../../../src/machine/feature-level.ts";
 import type { LockMode } from "../../../src/machine/locks/lock-operation.ts";
 import type { LockCall } from "../lock-history.ts";
 import { claimOf, fixedLimit, grantsOf, keysOfClaim } from "../lock-history.ts";
@@ -42,7 +43,10 @@ export class LockTold implements Checker {
   readonly #graceMs: number;
   readonly #holds = new Map<string, Hold[]>();
   readonly #asked = new Map<string, Asked>();
+  /** The last break, by key or by key and owner. */
   readonly #brokenMs = new Map<string, number>();
+  /** The owner, by key and token. */
+  readonly #owners = new Map<string, string>();
   /** The grants received for each key, in increasing token order. */
   readonly #told = new Map<string, Told[]>();
 
@@ -69,11 +73,19 @@ export class LockTold implements Checker {
    *
    * Allowed by locks.md: "LOCK.BREAK passes it to the next waiter by force."
    */
-  #break({ entry, nowMs }: Extract<Step, { kind: "applied" }>): void {
+  #break({ entry, nowMs, machine }: Extract<Step, { kind: "applied" }>): void {
     for (const operation of entry.operations) {
       if (operation.kind !== "lock-break") continue;
-      this.#holds.delete(operation.key);
-      this.#brokenMs.set(operation.key, nowMs);
+      const { key, token } = operation;
+      if (token === undefined || (machine.level ?? Infinity) < FEATURES.breakOneHold) {
+        this.#holds.delete(key);
+        this.#brokenMs.set(key, nowMs);
+        continue;
+      }
+      // Operators name only tokens that a client has received.
+      const owner = this.#owners.get(`${key} ${token}`) ?? "";
+      this.#letGo(key, owner);
+      this.#brokenMs.set(`${key} ${owner}`, nowMs);
     }
   }
 
@@ -112,6 +124,7 @@ export class LockTold implements Checker {
     if (claim === null) return;
     for (const { key, token } of grantsOf(call)) {
       const own = this.#askedBy(key, claim.owner);
+      this.#owners.set(`${key} ${token}`, claim.owner);
       this.#judgeToken(call, { key, owner: claim.owner, token: BigInt(token) }, own);
       // Allowed by locks.md: "Use BIND on all attempts or on none"
       if (own.bound && !claim.bind) continue;
@@ -119,7 +132,8 @@ export class LockTold implements Checker {
       const untilMs = Math.min(own.untilMs, sessionMs);
       if (untilMs <= call.returnedMs) continue;
       // The lock may have been broken while the reply was in flight.
-      if ((this.#brokenMs.get(key) ?? -Infinity) >= call.invokedMs) continue;
+      const breaks = [key, `${key} ${claim.owner}`].map((name) => this.#brokenMs.get(name));
+      if (breaks.some((atMs = -Infinity) => atMs >= call.invokedMs)) continue;
       const { owner, mode, permits } = claim;
       const hold: Hold = { owner, mode, permits, untilMs };
       this.#judge(call, key, hold);

@@ -117,6 +117,8 @@ interface Wish {
 
 export class LockClients {
   readonly history: LockCall[] = [];
+  /** For each key, the last token that a client has received. */
+  readonly lastTokens = new Map<string, string>();
   readonly #events: EventQueue;
   readonly #random: Prng;
   readonly swarm: Swarm;
@@ -216,6 +218,7 @@ export class LockClients {
     call.outcome = reply === undefined ? "unknown" : outcomeOf(reply);
     if (call.outcome !== "unknown") call.returnedMs = this.nowMs;
     if (claimOf(call)?.bind === true && grantsOf(call).length > 0) this.witness.did("locks bound");
+    for (const { key, token } of grantsOf(call)) this.lastTokens.set(key, token);
     this.witness.told(call);
   }
 }
@@ -946,7 +949,14 @@ class LockClient {
     if (drawn < 2) {
       const reason = `b${this.#all.unique()}`;
       const kind = drawn === 0 ? "lock-break" : "lock-revoke";
-      this.#ask({ kind: "operation", operation: { kind, db: 0, key, reason, address } }, done);
+      const operation = { kind, db: 0, key, reason, address } as const;
+      // The checkers of the plain Redis clients know no tokens.
+      const isByToken = !isMixed(key) && this.#all.history.length % 2 === 0;
+      const token = isByToken ? this.#all.lastTokens.get(key) : undefined;
+      this.#ask(
+        { kind: "operation", operation: token === undefined ? operation : { ...operation, token } },
+        done,
+      );
       return;
     }
     const which = this.#random.below(3);

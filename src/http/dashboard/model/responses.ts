@@ -39,6 +39,8 @@ export interface Intervention {
   readonly byClientName?: string;
   readonly byUser?: string;
   readonly agoMs: number;
+  /** Present if only the holds with these tokens are revoked. */
+  readonly tokens?: readonly string[];
 }
 
 export interface LockName {

@@ -4,7 +4,7 @@ import { useRef, useState } from "preact/hooks";
 import { ApiError, getLock, intervene } from "../api.ts";
 import { brief, clientText, duration, plural, sentence } from "../model/format.ts";
 import { mayHaveTakenEffect } from "../model/outcome.ts";
-import type { LockDetails, LockName, Me } from "../model/responses.ts";
+import type { Holder, LockName, Me } from "../model/responses.ts";
 import { FAST_MS, usePoll } from "../poll.ts";
 import { Staleness } from "./card.tsx";
 import { Dialog } from "./dialog.tsx";
@@ -16,10 +16,12 @@ export interface Intent {
 
 const CONSEQUENCES = {
   break:
-    "The holder loses the lock immediately, and the next waiter gets it. The old holder may still be running: only resources that check fencing tokens are protected from it.",
+    "A former holder may still be running: only resources that check fencing tokens are protected from it.",
   revoke:
-    "Holders that listen for revocations are asked to release the lock. They keep it until they release it or their lease expires.",
+    "Only holders that listen for revocations receive the request. They keep the lock until they release it or their lease expires.",
 } as const;
+
+const ALL = "all";
 
 interface ButtonsProps {
   readonly name: LockName;
@@ -56,17 +58,26 @@ export function InterveneDialog({ intent: { verb, name }, onDone, onClose }: Pro
   const [reason, setReason] = useState("");
   const [isSending, setSending] = useState(false);
   const [failure, setFailure] = useState("");
-  // The request names the first holder that the dialog has shown, so that it cannot hit the next one.
-  const target = useRef<string | undefined>(undefined);
+  // Requests name the holders that the dialog showed first, so that they cannot hit later ones.
+  const listed = useRef<readonly Holder[]>([]);
   const holders = lock.data?.holders ?? [];
-  target.current ??= holders[0]?.token;
-  const token = target.current;
-  const isHeld = holders.some((holder) => holder.token === token);
+  if (listed.current.length === 0) listed.current = holders;
+  // Among several holders, the user has to choose.
+  const [choice, setChoice] = useState("");
+  const isChoice = listed.current.length > 1;
+  const chosen = listed.current.filter(({ token }) => !isChoice || [ALL, token].includes(choice));
+  const tokens = new Set(chosen.map(({ token }) => token));
+  const targets = holders.filter(({ token }) => tokens.has(token));
   const send = async (close: () => void): Promise<void> => {
-    if (token === undefined) return;
+    if (targets.length === 0) return;
     setSending(true);
     try {
-      await intervene(verb, name, { token, reason });
+      for (const { token } of targets) {
+        await intervene(verb, name, { token, reason }).catch((thrown: unknown) => {
+          const hasLeft = thrown instanceof ApiError && thrown.code === "NOTHELD";
+          if (!hasLeft || targets.length === 1) throw thrown;
+        });
+      }
       close();
     } catch (thrown) {
       const error = thrown instanceof ApiError ? thrown : new ApiError(0, "", String(thrown));
@@ -91,14 +102,40 @@ export function InterveneDialog({ intent: { verb, name }, onDone, onClose }: Pro
           }}
         >
           <p class="note">
-            {lock.data === undefined ? "Checking the current holder…" : holdersText(lock.data)}
+            {lock.data === undefined ? "Checking the current holder…" : holdersText(holders)}
           </p>
-          {!isHeld && holders.length > 0 && (
+          {isChoice && (
+            <label class="field">
+              Holder to {verb}
+              <select
+                value={choice}
+                onChange={({ currentTarget }) => {
+                  setChoice(currentTarget.value);
+                }}
+              >
+                <option value="" disabled>
+                  Choose…
+                </option>
+                <option value={ALL}>All {listed.current.length} holders</option>
+                {listed.current.map((holder) => (
+                  <option key={holder.token} value={holder.token}>
+                    {holderText(holder)}
+                  </option>
+                ))}
+              </select>
+            </label>
+          )}
+          {chosen.length > 0 && targets.length === 0 && holders.length > 0 && (
             <p class="note critical" role="alert">
               The lock has changed hands. To {verb} it anyway, open this dialog again.
             </p>
           )}
           <Staleness source={lock} />
+          {targets.length > 0 && (
+            <p role="status">
+              <b>{effectText(verb, targets, holders.length - targets.length)}</b>
+            </p>
+          )}
           <p>{CONSEQUENCES[verb]}</p>
           <label class="field">
             Reason
@@ -119,7 +156,7 @@ export function InterveneDialog({ intent: { verb, name }, onDone, onClose }: Pro
             <button type="button" autofocus onClick={close}>
               Cancel
             </button>
-            <button class="danger solid" disabled={isSending || !isHeld}>
+            <button class="danger solid" disabled={isSending || targets.length === 0}>
               {sentence(verb)} lock
             </button>
           </div>
@@ -129,12 +166,24 @@ export function InterveneDialog({ intent: { verb, name }, onDone, onClose }: Pro
   );
 }
 
-function holdersText(lock: LockDetails | null): string {
-  const [first, ...others] = lock?.holders ?? [];
+function holderText(holder: Holder): string {
+  const details = [`token ${holder.token}`, clientText(holder)].filter((part) => part !== "");
+  return `${brief(holder.owner)} (${details.join(" · ")})`;
+}
+
+function holdersText([first, ...others]: readonly Holder[]): string {
   if (first === undefined) return "Nobody holds this lock now.";
   const more = others.length === 0 ? "" : `, and by ${plural(others.length, "other")}`;
-  const details = [`token ${first.token}`, clientText(first)]
-    .filter((part) => part !== "")
-    .join(" · ");
-  return `Held by ${brief(first.owner)} (${details}) for ${duration(first.sinceMs)}${more}.`;
+  return `Held by ${holderText(first)} for ${duration(first.sinceMs)}${more}.`;
+}
+
+function effectText(verb: Intent["verb"], targets: readonly Holder[], others: number): string {
+  const [first] = targets;
+  const who =
+    first !== undefined && targets.length === 1
+      ? `${brief(first.owner)} (token ${first.token})`
+      : plural(targets.length, "holder");
+  const effect =
+    verb === "break" ? `This takes the lock from ${who}.` : `This asks ${who} to release the lock.`;
+  return others === 0 ? effect : `${effect} It does not affect ${plural(others, "other holder")}.`;
 }

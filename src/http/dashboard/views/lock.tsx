@@ -159,7 +159,8 @@ function Holders({ lock }: { readonly lock: LockDetails | null }): VNode {
       )}
       {revoke !== null && (
         <p class="note warning">
-          <b>Revoked</b> {interventionText(revoke)}
+          <b>Revoked{revoke.tokens && ` for token ${brief(revoke.tokens.join(", "))}`}</b>{" "}
+          {interventionText(revoke)}
         </p>
       )}
       {lastBreak !== null && (

@@ -105,14 +105,14 @@ class Listener:
                 return
             if needs_info:
                 info = fields(attempt.replies[0])
-                revoked = fields(info.get(b"revoke")).get(b"ago-ms")
+                notice = fields(info.get(b"revoke"))
                 ages = {each[b"token"]: each[b"since-ms"] for each in map(fields, info.get(b"holders", []))}
             else:
-                revoked, ages = None, {token: 0 for token, is_held in zip(holders, attempt.replies) if is_held}
+                notice, ages = {}, {token: 0 for token, is_held in zip(holders, attempt.replies) if is_held}
             for token, holder in holders.items():
                 if token not in ages:
                     holder.lose(GONE)
-                elif revoked is not None and revoked <= ages[token]:
+                elif notice and notice[b"ago-ms"] <= ages[token] and token in notice.get(b"tokens", [token]):
                     holder.revoked.set()
 
         attempt.on_done = compare

@@ -198,7 +198,10 @@ final class Hold {
           for (Object holder : list(field(info, "holders"))) {
             if (text(field(holder, "token")).equals(token)) since = field(holder, "since-ms");
           }
-          Object revokedAgo = field(field(info, "revoke"), "ago-ms");
+          Object notice = field(info, "revoke");
+          var named = list(field(notice, "tokens"));
+          boolean isSpared = !named.isEmpty() && named.stream().noneMatch(t -> text(t).equals(token));
+          Object revokedAgo = isSpared ? null : field(notice, "ago-ms");
           if (isCheck ? Objects.equals(info, 0L) : since == null) end(GONE);
           else if (revokedAgo instanceof Long ago && ago <= (Long) since) revoked.complete(null);
         });
