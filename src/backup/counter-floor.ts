@@ -9,12 +9,14 @@ import type { Millis, WallMillis } from "../base/ids.ts";
 import { TOKEN_EPOCH_MAX } from "../base/limits.ts";
 import { highestCounters } from "../machine/abandon/counter-mark.ts";
 import { formatToken } from "../machine/locks/format-token.ts";
-import { clockFloor, ORIGIN_COUNTER, TOKENS_PER_MS } from "../machine/restore/clock-floor.ts";
+import {
+  CLOCK_TOLERANCE_MS,
+  clockFloor,
+  ORIGIN_COUNTER,
+  TOKENS_PER_MS,
+} from "../machine/restore/clock-floor.ts";
 import type { CounterFloor } from "../machine/restore/fields.ts";
 import { FLOOR_MAX } from "../machine/restore/fields.ts";
-
-/** Clocks that differ by more than this are not trusted for computing the lowest safe token. */
-export const CLOCK_TOLERANCE_MS = 60_000;
 
 /**
  * A restore skips one row id per this many tokens, because row ids have only 42 bits. New row ids only need to differ

@@ -34,7 +34,7 @@ export interface CheckpointLine {
   /** The group time of the last included entry. */
   readonly nowMs: number;
   readonly rows: number;
-  /** The grant counter, which forms the low bits of fencing tokens. */
+  /** The counter that forms the low bits of fencing tokens. The name is part of the released JSON output. */
   readonly grants: number;
   /** The group's members at the checkpoint. */
   readonly members: readonly Member[];
@@ -197,7 +197,7 @@ export function lineText(line: DumpLine): string {
 function checkpointText(checkpoint: CheckpointLine | null): string {
   if (checkpoint === null) return "no checkpoint";
   const { slot, nowMs, rows, grants, members } = checkpoint;
-  const facts = `group time ${nowMs} ms, ${rows} rows, ${grants} grants`;
+  const facts = `group time ${nowMs} ms, ${rows} rows, token counter ${grants}`;
   return `checkpoint at index ${slot}: ${facts}, members ${members.map(memberText).join(", ")}`;
 }
 

@@ -22,6 +22,7 @@ import { tuneGarbageCollector } from "../node/memory.ts";
 import { createLog, isPretty, streamSink } from "../node/log.ts";
 import type { RunningNode } from "../node/node.ts";
 import { StartError } from "../node/start-error.ts";
+import { isLocalChild } from "./local/local-child.ts";
 import { EXIT, UsageError, warn } from "./output/complain.ts";
 import { loadProcessConfiguration } from "./own-options.ts";
 import { readyText, tryLine } from "./ready.ts";
@@ -66,12 +67,18 @@ export function loadNodeConfiguration(argv: readonly string[]): Configuration {
   return withBootstrapSignal(configuration);
 }
 
+interface ServeOptions {
+  /** See {@link Configuration.isTrial}. */
+  readonly isTrial?: boolean;
+  readonly beforeExit?: () => Promise<void>;
+}
+
 /** Runs a node until it is stopped, then ends the process. */
 export async function serve(
   argv: readonly string[],
-  beforeExit?: () => Promise<void>,
+  { isTrial = isLocalChild(), beforeExit }: ServeOptions = {},
 ): Promise<void> {
-  const configuration = loadNodeConfiguration(argv);
+  const configuration = { ...loadNodeConfiguration(argv), ...(isTrial && { isTrial }) };
   const output = { format: configuration.logFormat, terminal: onTerminal() };
   const sink = streamSink(process.stdout);
   const log = createLog({ ...output, level: configuration.logLevel, sink });

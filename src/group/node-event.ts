@@ -45,6 +45,8 @@ export type NodeEvent =
   | { readonly kind: "replicas-ignored"; readonly replicas: number; readonly reason: string }
   /** `--bootstrap restore` has no effect, because the cluster has served writes. */
   | { readonly kind: "restore-ignored" }
+  /** A new group takes its token floor from clocks that disagree, or that show an impossible date. */
+  | { readonly kind: "uncertain-floor"; readonly group: GroupId }
   /** The balancer on this node has changed the cluster map. */
   | { readonly kind: "balance"; readonly action: string; readonly reason: string }
   /** The cluster's history settings have changed. */

@@ -54,6 +54,8 @@ export interface NodeReport {
   readonly splits: number;
   /** The node's `StampClock`. */
   readonly stampMs: WallMillis;
+  /** The node's wall clock. Undefined if its release does not report it. */
+  readonly wallMs: WallMillis | undefined;
   /** `HostedGroup.membersDurableThrough` for each replica of the node. */
   readonly durableMembers: ReadonlyMap<GroupId, LogIndex>;
 }
@@ -95,6 +97,7 @@ export class PeerReports {
       reachableGroups: fields.get("reachable-groups")?.split(",").map(Number) ?? [],
       splits: Number(fields.get("splits") ?? 0),
       stampMs: Number(fields.get("stamp") ?? 0) || 0,
+      wallMs: Number(fields.get("wall")) || undefined,
       durableMembers: parseIndexes(fields.get("durable-members")),
       atMs: nowMs,
     });
@@ -230,6 +233,7 @@ export function reportMessage(report: NodeReport): AdminMessage {
   if (reachableGroups.length > 0) args.push("reachable-groups", reachableGroups.join());
   if (report.splits > 0) args.push("splits", String(report.splits));
   args.push("stamp", String(report.stampMs));
+  args.push("wall", String(report.wallMs));
   args.push("durable-members", [...report.durableMembers].map((pair) => pair.join(":")).join());
   return { kind: "admin", id: NO_TASK, args };
 }

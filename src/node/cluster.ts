@@ -243,6 +243,12 @@ export function logEvent(log: Logger, event: NodeEvent): void {
         "--bootstrap restore has no effect, because this cluster has served writes; set --bootstrap no, or restore into a new cluster with empty data directories",
       );
       return;
+    case "uncertain-floor":
+      log.warn(
+        { group: event.group },
+        "the clocks of the nodes disagree or show a wrong date, so the fencing tokens of this new cluster may be below those of an earlier one, or above those of a later one; if that matters, correct the clocks and create the cluster again",
+      );
+      return;
     case "balance":
       log.info({ reason: event.reason }, `balancer: ${event.action}`);
       return;

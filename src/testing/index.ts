@@ -16,7 +16,7 @@ export interface TestServerOptions {
   readonly password?: string;
   /** The server's `--nx-wait` in ms. @default 0 */
   readonly nxWaitMs?: number;
-  /** Issues 16-digit fencing tokens, as a cluster does after a restore. @default false */
+  /** Issues 16-digit fencing tokens, as a real cluster does, instead of starting at 1. @default false */
   readonly largeTokens?: boolean;
 }
 

@@ -42,7 +42,8 @@ async function start({
   const discarded = new PassThrough().resume();
   const sink = streamSink(discarded);
   const log = createLog({ level: "error", format: "json", terminal: false, sink });
-  const { address, port, stopped } = await startNode(loaded.configuration, log, discarded);
+  const configuration = { ...loaded.configuration, isTrial: true } as const;
+  const { address, port, stopped } = await startNode(configuration, log, discarded);
   // A failure is an unhandled rejection, which ends the process with a message that the parent reports.
   void stopped.then(() => process.exit());
   const redis = new Redis({ host: address, port, password });

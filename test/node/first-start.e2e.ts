@@ -3,7 +3,7 @@ import { mkdirSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import * as assert from "uvu/assert";
 import { ManagedProcess } from "../support/managed-process.ts";
-import { withoutBootstrap } from "../support/paxlock-process.ts";
+import { withoutBootstrap, withPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
@@ -28,6 +28,20 @@ suite(
           assert.equal(readdirSync(cwd, { recursive: true }), ["unmounted"]);
         }
       });
+    });
+
+    test("[R5] a node that is created again issues higher tokens than before", async () => {
+      const tokens: bigint[] = [];
+      for (let life = 0; life < 2; life += 1) {
+        await withPaxlock({}, async (paxlock) => {
+          const client = await paxlock.client();
+          const [token] = (await client.call("LOCK.ACQUIRE", "job", "me", "1000")) as [string];
+          assert.match(token, /^\d{16}$/);
+          tokens.push(BigInt(token));
+        });
+      }
+
+      assert.ok((tokens[1] ?? 0n) > (tokens[0] ?? 0n), tokens.join());
     });
 
     test("only the first start needs --bootstrap yes, even if it is killed", async () => {

@@ -98,12 +98,14 @@ class NodeScheduler implements Scheduler {
 /** A node's clock. As on Linux, monotonic time stops during a suspend, and suspended time is counted separately. */
 class TestClock implements Clock {
   readonly #world: ManualClock;
+  readonly #wallErrorMs: number;
   #hiddenMs = 0;
   #suspendedAtMs: number | null = null;
   #awakeSince = -Infinity;
 
-  constructor(world: ManualClock) {
+  constructor(world: ManualClock, wallErrorMs: number) {
     this.#world = world;
+    this.#wallErrorMs = wallErrorMs;
   }
 
   monotonicMs(): number {
@@ -119,7 +121,7 @@ class TestClock implements Clock {
   }
 
   wallMs(): number {
-    return this.#world.wallMs();
+    return this.#world.wallMs() + this.#wallErrorMs;
   }
 
   suspend(): void {
@@ -317,6 +319,10 @@ export interface ClusterOptions {
   readonly zones?: Readonly<Record<NodeId, string>>;
   readonly replicas?: Readonly<Record<NodeId, number>>;
   readonly ties?: boolean;
+  /** If true, tokens start at the token floor as in production, and each group has a first entry for that. */
+  readonly hasTokenFloor?: boolean;
+  /** How far the wall clocks of single nodes are ahead. */
+  readonly wallErrorsMs?: Readonly<Record<NodeId, number>>;
   /** If true, the transport knows the data directories of linked nodes, so group 0 records them. */
   readonly hasDirectories?: boolean;
   /** The nodes that have `--leader-lease`. */
@@ -372,7 +378,7 @@ export class TestNode {
     this.#world = world;
     this.id = id;
     this.#initialMembers = initialMembers;
-    this.#clock = new TestClock(world.clock);
+    this.#clock = new TestClock(world.clock, world.options.wallErrorsMs?.[id] ?? 0);
     this.disk = new TestDisk(world.groupCount);
   }
 
@@ -429,6 +435,7 @@ export class TestNode {
       },
       ties: options.ties ?? true,
       awaitsRestore: options.awaitsRestore?.(this.id, this.boot) ?? false,
+      startsAtOne: options.hasTokenFloor !== true,
       startedEmpty: isEmptyDirectory(recovery, 0),
       history: options.history?.(this.id, own),
       hashes: HASHES,

@@ -222,6 +222,7 @@ export class World {
       self: 1,
       boot: 1,
       transport: null,
+      startsAtOne: true,
       storage: this.storage,
       clock: this.clock,
       scheduler: this.scheduler,

@@ -320,8 +320,10 @@ suite("sim/checkers", (test) => {
           read: (operation) => (operation.kind === "get" ? `o${index}` : token),
         }),
       });
-    fires(new TokensRise(1), /goes from 5 to 5/, grant(1, "5"), grant(2, "5"));
-    passes(new TokensRise(1), grant(1, "5"), grant(2, "18014398509481984"));
+    const token = "8900000000000005";
+    fires(new TokensRise(1), /goes from \d+5 to \d+5/, grant(1, token), grant(2, token));
+    fires(new TokensRise(1), /below the floor/, grant(1, "5"));
+    passes(new TokensRise(1), grant(1, token), grant(2, "18014398509481984"));
   });
 
   test("an answered write that nobody applied is detected", () => {

@@ -1747,6 +1747,12 @@ export const MUTANTS: readonly Mutant[] = [
     flags: ABANDON,
   },
   {
+    title: "a new cluster gets no token floor",
+    file: "replica/group-replica.ts",
+    find: "options.startsAtOne !== true",
+    replace: "options.startsAtOne === true",
+  },
+  {
     title: "a restored cluster gets no token floor",
     file: "machine/keyspace/keyspace.ts",
     find: "    this.advanceCountersPast({ tokenEpoch: TOKEN_EPOCH_MAX, tokenCounter, nextRow });\n",

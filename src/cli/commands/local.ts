@@ -22,7 +22,7 @@ export const LOCAL_COMMAND = {
     {
       name: "nodes",
       placeholder: "number",
-      meaning: `Number of nodes, 1 to ${LOCAL_NODES.max}. With 1, the command is the same as paxlock serve --bootstrap yes, and the data is stored directly in --dir.`,
+      meaning: `Number of nodes, 1 to ${LOCAL_NODES.max}. With 1, the node runs in this process, and the data is stored directly in --dir.`,
       default: String(LOCAL_NODES.default),
     },
     {

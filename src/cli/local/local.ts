@@ -1,6 +1,6 @@
 /**
  * `paxlock local`: runs a cluster on this machine, with one process per node. `npm start` runs this command.
- * With `--nodes 1`, it is equivalent to `paxlock serve --bootstrap yes`.
+ * With `--nodes 1`, the node runs in this process.
  *
  * | event | result |
  * |---|---|
@@ -26,6 +26,7 @@ import {
   refuseCluster,
   refuseLoneNode,
 } from "./local-folder.ts";
+import { localChildEnvironment } from "./local-child.ts";
 import { LocalFolderError, readLocalCluster } from "./local-cluster.ts";
 import { openLocalHistory } from "./local-history.ts";
 import { LocalNode } from "./local-node.ts";
@@ -83,7 +84,8 @@ export async function local(argv: readonly string[]): Promise<void> {
       const history = await openLocalHistory(configuration, split.serve);
       const first = configuration.given.has("bootstrap") ? [] : ["--bootstrap", "yes"];
       // Imported late, because the supervisor of a cluster needs neither the logger nor the storage engine.
-      await (await import("../serve.ts")).serve([...history.serve, ...first], history.close);
+      const { serve } = await import("../serve.ts");
+      await serve([...history.serve, ...first], { isTrial: true, beforeExit: history.close });
       return;
     }
     const problem = clusterProblem(configuration, nodes);
@@ -167,7 +169,8 @@ async function runCluster(options: ClusterOptions): Promise<void> {
       if (replicas !== undefined) own.push("--replicas", String(replicas));
       const args = ["serve", ...serve, ...own, ...wait, "--peers", peers, "--log-format", "json"];
       const command = paxlockCommand(args);
-      return new LocalNode({ id, host, port: port + id - 1, password, logFile: log, command });
+      const env = localChildEnvironment();
+      return new LocalNode({ id, host, port: port + id - 1, password, logFile: log, command, env });
     }),
     ownAgentPort === 0
       ? null

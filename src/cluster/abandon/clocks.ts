@@ -1,6 +1,6 @@
 /** Finds the time on which the nodes agree, so that one wrong wall clock cannot move a token floor [R2]. */
-import { CLOCK_TOLERANCE_MS } from "../../backup/counter-floor.ts";
 import type { Millis } from "../../base/ids.ts";
+import { CLOCK_TOLERANCE_MS } from "../../machine/restore/clock-floor.ts";
 
 /**
  * Takes the offsets of the nodes' clocks from this node's clock, including its own. Returns their median, or null

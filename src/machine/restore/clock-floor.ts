@@ -1,4 +1,4 @@
-/** The token counter at which a restore starts on a given date [R2]. Never use it while applying an entry. */
+/** The token counter at which a restore or a new cluster starts on a given date [R2] [R5]. Never use it while applying an entry. */
 import type { WallMillis } from "../../base/ids.ts";
 
 /**
@@ -13,6 +13,9 @@ export const TOKENS_PER_MS = 200;
  */
 export const ORIGIN_COUNTER = 2 ** 47;
 const ORIGIN_MS = 1_767_225_600_000; // 2026-01-01
+
+/** Clocks that differ by more than this are not trusted for computing the lowest safe token. */
+export const CLOCK_TOLERANCE_MS = 60_000;
 
 export function clockFloor(nowMs: WallMillis): number {
   return ORIGIN_COUNTER + Math.ceil((nowMs - ORIGIN_MS) * TOKENS_PER_MS);

@@ -1,8 +1,13 @@
-/** Checks in the state machines that a key's fencing token strictly increases with each grant. */
+/** Checks in the state machines that a key's fencing token is above the token floor, and increases with each grant. */
+import { TOKEN_EPOCH_MAX } from "../../../src/base/limits.ts";
 import { OK } from "../../../src/base/reply.ts";
+import { formatToken } from "../../../src/machine/locks/format-token.ts";
+import { ORIGIN_COUNTER } from "../../../src/machine/restore/clock-floor.ts";
 import type { Checker, Step } from "./checker.ts";
 import { Violation } from "./checker.ts";
 import { SHARED_VALUE } from "./places.ts";
+
+const LOWEST_FLOOR = BigInt(formatToken(TOKEN_EPOCH_MAX, ORIGIN_COUNTER));
 
 export class TokensRise implements Checker {
   readonly name = "tokens rise";
@@ -40,6 +45,8 @@ export class TokensRise implements Checker {
   }
 
   #granted(key: string, owner: string, token: bigint): void {
+    if (token <= LOWEST_FLOOR)
+      throw new Violation(this.name, `the token ${token} of ${key} is below the floor [R5]`);
     const before = this.#grants.get(key);
     // Only the shared value can be granted twice.
     const isRepeat = before?.owner === owner && (owner !== SHARED_VALUE || token === before.token);
