@@ -1,5 +1,8 @@
 # A Paxlock node: docker build -f docker/Dockerfile -t paxlock .
 #
+# Before the first start of a new cluster, allow the node to bootstrap once:
+#   docker run --rm -v paxlock:/var/lib/paxlock --entrypoint touch paxlock bootstrap.signal
+#
 # BASE  any glibc-based image with Node 20.12 or later
 # APP   build: installs and compiles in the image; needs access to the npm registry
 #       checkout: copies dist and node_modules from the checkout, for builders without network

@@ -30,6 +30,7 @@ x-node: &node
 x-environment: &environment
   PAXLOCK_PEERS: 1=node1:16379,2=node2:16379,3=node3:16379
   PAXLOCK_PEER_BIND: "*:16379"
+  # Only for the value restore. With yes, a node whose volume is missing could start a second cluster.
   PAXLOCK_BOOTSTRAP: ${PAXLOCK_BOOTSTRAP:-no}
   PAXLOCK_HTTP_PORT: 8080
   PAXLOCK_SENTINEL_PORT: 26379

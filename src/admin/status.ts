@@ -179,6 +179,10 @@ const SLOW_SCRIPT = record({
   neededMs: integer,
 });
 
+/** Follows the name of a node that reports `leftoverBootstrap`. */
+export const LEFTOVER_BOOTSTRAP =
+  "still runs with --bootstrap yes, so a start without its data could grant held locks again; remove the option and restart the node";
+
 const STATUS = record({
   /** The reporting node. */
   node: required(integer),
@@ -221,6 +225,8 @@ const STATUS = record({
   clientsFull: optional(flag),
   /** Set while the node serves no clients, because only its peers have a password. */
   lacksPassword: optional(flag),
+  /** Set if the node has started with `--bootstrap yes` although it had data. */
+  leftoverBootstrap: optional(flag),
   /** Absent while all counts are 0. */
   agents: optional(AGENT_SUMMARY),
   /** The places where the data directory is damaged. Absent if none is known. */

@@ -5,12 +5,13 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { LEFTOVER_BOOTSTRAP } from "../admin/status.ts";
 import { formatPeers } from "../base/address.ts";
 import type { NodeId } from "../base/ids.ts";
 import type { Configuration } from "../config/configuration.ts";
 import type { Member } from "../paxos/members.ts";
 import type { NodeCore } from "../core/node-core.ts";
-import { DATA_FILE, LMDB_FILE } from "../storage/format.ts";
+import { BOOTSTRAP_SIGNAL, DATA_FILE, LMDB_FILE } from "../storage/format.ts";
 import {
   ALL_ACCEPTED_DIVISOR,
   BootstrapCheck,
@@ -35,6 +36,8 @@ export function checkDirectory(configuration: Configuration): void {
 export interface Bootstrap {
   /** True if the transport must make no links before {@link passed}. */
   readonly isEmpty: boolean;
+  /** True if the node has data, and `--bootstrap yes` would let it start again without. */
+  readonly hasLeftoverOption: boolean;
   readonly check: BootstrapCheck;
   /** Resolves when an empty node may take part in its cluster. */
   readonly passed: Promise<void>;
@@ -64,6 +67,10 @@ export function prepareBootstrap(
       "the data directory is empty: checking for an existing cluster before bootstrapping",
     );
   }
+  const hasOption = configuration.hasBootstrapOption && configuration.isTrial !== true;
+  const hasLeftoverOption = hasOption && !isEmpty;
+  if (hasLeftoverOption) log.warn(`this node ${LEFTOVER_BOOTSTRAP}`);
+  else if (hasOption) log.info("remove --bootstrap yes before this node starts again");
   const listed = formatPeers(configuration.peers);
   if (!isEmpty && !joins && recovery.promise(0) === 0 && listed !== meta.initialMembers) {
     log.warn(
@@ -91,7 +98,7 @@ export function prepareBootstrap(
       );
     },
   });
-  return { isEmpty, check, passed, verdict };
+  return { isEmpty, hasLeftoverOption, check, passed, verdict };
 }
 
 /**
@@ -144,6 +151,6 @@ function forbidden(configuration: Configuration): StartError {
   const lost = peers.length === 0 ? "" : ` If the data is lost, ${replacement(configuration)}.`;
   return new StartError(
     "bootstrap-forbidden",
-    `the data directory ${directory} holds no data. If this node has run before, check --dir and that the volume is mounted.${lost} If this is the first start of a new cluster, add --bootstrap yes, this once`,
+    `the data directory ${directory} holds no data. If this node has run before, check --dir and that the volume is mounted.${lost} If this is the first start of a new cluster, create the empty file ${BOOTSTRAP_SIGNAL} in the directory, or add --bootstrap yes, this once`,
   );
 }

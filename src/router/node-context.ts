@@ -56,6 +56,7 @@ export interface RouterOptions {
   readonly version?: string;
   readonly clients?: ClientPorts;
   readonly rescuesDefaultUser?: boolean;
+  readonly hasLeftoverBootstrap?: boolean;
   /** Returns the current values of the options that should be equal on all nodes. */
   readonly sharedOptions?: () => ReadonlyMap<string, string>;
   /** Returns the places where the data directory is damaged, or an empty string. */

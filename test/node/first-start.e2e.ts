@@ -3,7 +3,7 @@ import { mkdirSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import * as assert from "uvu/assert";
 import { ManagedProcess } from "../support/managed-process.ts";
-import { withoutBootstrap, withPaxlock } from "../support/paxlock-process.ts";
+import { runPaxlock, withoutBootstrap, withPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
@@ -42,6 +42,23 @@ suite(
       }
 
       assert.ok((tokens[1] ?? 0n) > (tokens[0] ?? 0n), tokens.join());
+    });
+
+    test("the log and the status report --bootstrap yes at a later start", async () => {
+      await withPaxlock({}, async (paxlock) => {
+        const reports = async (): Promise<boolean[]> => {
+          const { code, stdout } = await runPaxlock(["status", "--port", String(paxlock.port)]);
+          assert.is(code, 0);
+          const log = JSON.stringify(paxlock.log);
+          return [log, stdout].map((text) => text.includes("still runs with --bootstrap yes"));
+        };
+
+        assert.equal(await reports(), [false, false]);
+        await paxlock.restart(undefined, ["--bootstrap", "yes"]);
+        assert.equal(await reports(), [true, true]);
+        await paxlock.restart();
+        assert.equal(await reports(), [false, false]);
+      });
     });
 
     test("only the first start needs --bootstrap yes, even if it is killed", async () => {

@@ -7,6 +7,7 @@
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { TlsFiles } from "../../src/base/tls-settings.ts";
+import { hasData } from "../../src/node/auto-join.ts";
 import { ManagedProcess, type Exit } from "./managed-process.ts";
 import { freePort } from "./ports.ts";
 import { RespClient } from "./resp-client.ts";
@@ -189,9 +190,13 @@ export class Paxlock {
     if (this.#root === ROOT && args.includes("--peers") && !args.includes("--bootstrap-wait")) {
       own.push("--bootstrap-wait", "0");
     }
+    // As in production, a node that has taken part in a cluster restarts without permission to bootstrap.
+    const wasEmpty = this.#stdoutBefore.includes("before bootstrapping");
+    const isNew = wasEmpty && !/"leader":[1-9]/.test(this.#stdoutBefore);
+    const later = hasData(this.directory) && !isNew ? { PAXLOCK_BOOTSTRAP: "no" } : {};
     const command = paxlockCommand(
       ["serve", ...own, ...args, ...this.#addedArgs],
-      env,
+      { ...later, ...env },
       this.#cwd,
       this.#root,
     );

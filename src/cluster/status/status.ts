@@ -86,6 +86,7 @@ export function nodeStatus(
       : { agents }),
     ...(saturation === null ? {} : { saturation }),
     ...(slowScript === null ? {} : { slowScript }),
+    ...(options.hasLeftoverBootstrap === true ? { leftoverBootstrap: true } : {}),
     rescuesDefaultUser: options.rescuesDefaultUser ?? false,
     ...(certificates.length === 0 ? {} : { certificates }),
     ...(context.catalog.lastBackupMs === 0 ? {} : { lastBackupMs: context.catalog.lastBackupMs }),

@@ -14,6 +14,7 @@ import type {
   RestoreStatus,
   SinkError,
 } from "../../admin/status.ts";
+import { LEFTOVER_BOOTSTRAP } from "../../admin/status.ts";
 import { LACKS_PASSWORD } from "../access/protection.ts";
 import { agentWarnings } from "./fleet.ts";
 import { optionWarnings } from "./option-differences.ts";
@@ -181,6 +182,9 @@ export function viewCluster(asked: NodeStatus, others: readonly NodeStatus[]): C
           ({ node }) =>
             `node ${node} runs with --rescue-default-user, so the default user has all permissions there; restart it without the option`,
         ),
+      ...statuses
+        .filter(({ leftoverBootstrap }) => leftoverBootstrap)
+        .map(({ node }) => `node ${node} ${LEFTOVER_BOOTSTRAP}`),
       ...statuses.flatMap(({ node, outages }) =>
         outages === undefined ? [] : describeOutages(node, outages),
       ),
