@@ -68,7 +68,7 @@ suite(
         await paxlock.stop();
         assert.match(
           await dump(paxlock, "--group", "1"),
-          /group 1: promised \d+\.1, checkpoint at index \d+: group time \d+ ms, [1-6] rows, [1-6] grants, members 1\n/,
+          /group 1: promised \d+\.1, checkpoint at index \d+: group time \d+ ms, [3-8] rows, token counter \d{15}, members 1\n/,
         );
       });
     });

@@ -114,7 +114,7 @@ suite(
         const path = `/v1/locks/${encodeURIComponent("bill/42 ü")}`;
         const taken = await one(path, { method: "POST", body: { owner: "me", ttlMs: 60_000 } });
         assert.is(taken.status, 200);
-        assert.is(taken.body["token"], "1");
+        assert.match(String(taken.body["token"]), /^\d{16}$/);
 
         const other = { owner: "you", ttlMs: 1_000 };
         const refused = await two(path, { method: "POST", body: other });
