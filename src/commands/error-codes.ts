@@ -175,7 +175,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   {
     code: "UNKNOWN",
     meaning:
-      'The leader or the disk did not respond in time, a REENTRANT request was interrupted, or a command such as FLUSHALL reached only some groups. The command may have taken effect, or may still do so. After an "internal error", a node logs a stack trace and the connection is closed.',
+      'The leader or the disk did not respond in time, a wait ended without the confirmation that it had no effect, or a command such as FLUSHALL reached only some groups. The command may have taken effect, or may still do so. After an "internal error", a node logs a stack trace and the connection is closed.',
     retry: "after-change",
     advice:
       "Retry if the command is idempotent, or else read the key. A read does not confirm a grant of LOCK.ACQUIRE or LOCK.ACQUIREALL, which may still be withdrawn. Paxlock's own client retries automatically, but Redis libraries do not.",

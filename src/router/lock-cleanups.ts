@@ -24,6 +24,8 @@ export interface CleanupOptions {
   readonly delayTicks?: number;
   /** Runs after the other delays, and starts the first attempt by calling `send`. */
   readonly prepare?: ((send: () => void) => void) | undefined;
+  /** Builds the operation again for each attempt. */
+  readonly update?: () => Operation;
   /** Routes each attempt to the group that owns this lock at the time. */
   readonly anchor?: Anchor;
   /**
@@ -91,9 +93,10 @@ export class LockCleanups {
       if (this.#pending.size === 0) this.#onIdle();
     };
     const send = (): void => {
+      const sent = options.update?.() ?? operation;
       if (cleanup.cancelled) end();
-      else if (anchor === undefined) this.#context.group(group).write(operation, cleanup);
-      else this.#context.router.send(group, operation, "write", cleanup);
+      else if (anchor === undefined) this.#context.group(group).write(sent, cleanup);
+      else this.#context.router.send(group, sent, "write", cleanup);
     };
     const resolve = (reply: Reply): void => {
       if (!mayHaveFailed(reply) || (atMostOnce && isUnknown(reply))) {

@@ -13,7 +13,7 @@ import type { NodeContext } from "./node-context.ts";
 import { LockChanges } from "./lock-changes.ts";
 import { LockCleanups } from "./lock-cleanups.ts";
 import { LockRequestTracker } from "./lock-request-tracker.ts";
-import type { LockRequest } from "./lock-request.ts";
+import type { GroupRequest } from "./group-request.ts";
 import { BlockedTable } from "./blocked-table.ts";
 import { LockSessions } from "./connection-sessions.ts";
 import { NxOrphans } from "./nx-orphans.ts";
@@ -32,7 +32,7 @@ const STOP_WITH_UNDO_MS: Millis = 5_000;
 
 export class LockService {
   readonly sessions: LockSessions;
-  readonly blocked: BlockedTable<LockRequest>;
+  readonly blocked: BlockedTable<GroupRequest>;
   readonly requests: LockRequestTracker;
   readonly context: NodeContext;
   readonly cleanups: LockCleanups;

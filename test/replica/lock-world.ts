@@ -8,7 +8,7 @@ import type {
   LockReleaseOperation,
 } from "../../src/machine/locks/lock-operation.ts";
 import type { Operation } from "../../src/machine/operation.ts";
-import type { LockRequest } from "../../src/router/lock-request.ts";
+import type { GroupRequest } from "../../src/router/group-request.ts";
 import type { LockSession } from "../../src/router/lock-session.ts";
 import type { ClusterWorld, TestNode } from "./cluster-world.ts";
 import { Answer } from "./world.ts";
@@ -125,7 +125,7 @@ export class LockClient {
 }
 
 export class LockAnswer extends Answer {
-  request: LockRequest | null = null;
+  request: GroupRequest | null = null;
 
   /** The reply as text: the token, `nil` or an error code, or `-` if there is no reply yet. */
   get told(): string {

@@ -88,7 +88,7 @@ suite("router/bound-grant", (test) => {
       world.answered(answer);
       world.pass(3 * GRACE_MS);
 
-      assert.match(answer.told, holder === "" ? /^TRYAGAIN$/ : /^0k,\d+ 0l,\d+$/);
+      assert.match(answer.told, holder === "" ? /^UNKNOWN$/ : /^0k,\d+ 0l,\d+$/);
       assert.equal([holderOf(world, "0k"), holderOf(world, "0l")], [holder, holder]);
     });
   }

@@ -5,7 +5,8 @@ import type { Reply } from "../../src/base/reply.ts";
 import { isError } from "../../src/base/reply.ts";
 import { UNBLOCKED } from "../../src/server/error-replies.ts";
 import { suite } from "../support/suite.ts";
-import type { TestNode } from "../replica/cluster-world.ts";
+import { FEATURE_LEVEL, FEATURES } from "../../src/machine/feature-level.ts";
+import type { ClusterOptions, TestNode } from "../replica/cluster-world.ts";
 import { ClusterWorld } from "../replica/cluster-world.ts";
 import {
   acquire,
@@ -35,6 +36,17 @@ function told(world: ClusterWorld, answer: LockAnswer, limitMs?: number): string
 }
 
 /** A client that holds the key, connected to `node`. */
+/** Returns a cluster whose nodes all know that its groups have the latest feature level. */
+function ready(options: ClusterOptions = {}): ClusterWorld {
+  const world = ClusterWorld.ready(options);
+  world.until("the feature level has risen", () =>
+    world.up.every(({ core }) =>
+      core.groups.every(({ summary }) => summary.level === FEATURE_LEVEL),
+    ),
+  );
+  return world;
+}
+
 function holder(world: ClusterWorld, node: TestNode, key: string): LockClient {
   const client = new LockClient(node);
   assert.match(told(world, client.ask(acquire(key, "holder"))), /^\d+$/);
@@ -74,7 +86,7 @@ function ticketOf(reply: Reply): { readonly state: Reply; readonly isHeld: boole
 
 /** Returns a cluster in which a node has forwarded a ticket claim, and was cut off before the reply arrived. */
 function claiming(): Claiming {
-  const world = ClusterWorld.ready();
+  const world = ready();
   const node = world.follower(0);
   const client = new LockClient(node);
   const asked = client.ask(acquire("0k", "waiter", { async: true, claimMs: 60_000 }));
@@ -107,7 +119,7 @@ function claimUnknown(): Claiming {
 
 suite("router/lock-waits", (test) => {
   test("a release on one node grants a waiter on another, without a heartbeat in between", () => {
-    const world = ClusterWorld.ready();
+    const world = ready();
     const [leader, one, two] = byRole(world, 0);
     const first = holder(world, one, "0k");
     const waiter = new LockClient(two).ask(acquire("0k", "waiter"));
@@ -128,7 +140,7 @@ suite("router/lock-waits", (test) => {
   });
 
   test("waiters of all nodes are granted in the order in which they came", () => {
-    const world = ClusterWorld.ready();
+    const world = ready();
     const first = holder(world, world.leader(0), "0k");
     const order: string[] = [];
     const clients = Array.from({ length: 9 }, (_, at) => {
@@ -160,7 +172,7 @@ suite("router/lock-waits", (test) => {
   });
 
   test("a wait that times out returns nil, and leaves no state", () => {
-    const world = ClusterWorld.ready();
+    const world = ready();
     const [, one, two] = byRole(world, 0);
     holder(world, one, "0k");
 
@@ -171,7 +183,7 @@ suite("router/lock-waits", (test) => {
   });
 
   test("the leader dies while clients of other nodes wait: the next one grants in order", () => {
-    const world = ClusterWorld.ready();
+    const world = ready();
     const [leader, one, two] = byRole(world, 0);
     const first = holder(world, one, "0k");
     const early = new LockClient(two).ask(acquire("0k", "early"));
@@ -190,7 +202,7 @@ suite("router/lock-waits", (test) => {
 
   test("a request in flight when the leader dies is queued exactly once", () => {
     for (let ms = 0; ms < 12; ms += 1) {
-      const world = ClusterWorld.ready();
+      const world = ready();
       const [leader, one, two] = byRole(world, 0);
       const first = holder(world, one, "0k");
       const answer = new LockClient(two).ask(acquire("0k", "waiter"));
@@ -210,7 +222,7 @@ suite("router/lock-waits", (test) => {
 
   test("a node learns the outcome of a wait from a snapshot after a partition", () => {
     for (const outcome of ["granted", "waiting", "gone"]) {
-      const world = ClusterWorld.ready();
+      const world = ready();
       const [leader, , away] = byRole(world, 0);
       const first = holder(world, leader, "0k");
       const waitMs = outcome === "gone" ? 2_500 : 60_000;
@@ -246,7 +258,7 @@ suite("router/lock-waits", (test) => {
       [{ ttlMs: 0, bind: true }, "TRYAGAIN"],
       [{ ttlMs: 60_000 }, "granted"],
     ] as const) {
-      const world = ClusterWorld.ready();
+      const world = ready();
       const [leader, , away] = byRole(world, 0);
       const first = holder(world, leader, "0k");
       const answer = new LockClient(away).ask(acquire("0k", "waiter", terms));
@@ -277,7 +289,7 @@ suite("router/lock-waits", (test) => {
       for (const [afterMs, stop] of [0, 20, 40, 60, 80].flatMap((ms) =>
         STOPS.map((how) => [ms, how] as const),
       )) {
-        const world = ClusterWorld.ready();
+        const world = ready();
         const [leader, , frozen] = byRole(world, 0);
         const first = holder(world, leader, "0k");
         const answer = new LockClient(frozen).ask(acquire("0k", "waiter", { ttlMs }));
@@ -301,7 +313,7 @@ suite("router/lock-waits", (test) => {
   });
 
   test("a delayed grant is confirmed, although its sender became the leader during the delay", () => {
-    const world = ClusterWorld.ready({ groups: 1 });
+    const world = ready({ groups: 1 });
     world.pass(1_000);
     const [leader, successor, node] = byRole(world, 0);
     const first = holder(world, leader, "0k");
@@ -330,7 +342,7 @@ suite("router/lock-waits", (test) => {
   test("a leader that was frozen does not deliver a grant that has passed to another owner", () => {
     for (const stop of STOPS) {
       for (let ms = 0; ms < 6; ms += 1) {
-        const world = ClusterWorld.ready();
+        const world = ready();
         const [leader, one] = byRole(world, 0);
         const first = holder(world, one, "0k");
         const terms = { ttlMs: 1_000 } as const;
@@ -352,7 +364,7 @@ suite("router/lock-waits", (test) => {
 
   test("a delayed status check reports the lease that remains when its reply is sent", () => {
     for (const delay of ["a write before it", "a round of heartbeats"] as const) {
-      const world = ClusterWorld.ready({ groups: 1, nodes: 5 });
+      const world = ready({ groups: 1, nodes: 5 });
       world.pass(2_000);
       const [leader, one] = byRole(world, 0);
       const others = world.nodes.filter((node) => node !== leader && node !== one);
@@ -378,13 +390,13 @@ suite("router/lock-waits", (test) => {
     }
   });
 
-  test("an immediate grant on a frozen node reports the remaining lease, or TRYAGAIN if it has ended", () => {
+  test("an immediate grant on a frozen node reports the remaining lease, or UNKNOWN if it has ended", () => {
     for (const [ttlMs, expected] of [
-      [2_000, /^TRYAGAIN$/],
+      [2_000, /^UNKNOWN$/],
       [60_000, /^\d+$/],
     ] as const) {
       for (let ms = 0; ms < 5; ms += 1) {
-        const world = ClusterWorld.ready();
+        const world = ready();
         const [leader, , frozen] = byRole(world, 0);
         const answer = new LockClient(frozen).ask(acquire("0k", "waiter", { ttlMs }));
         world.pass(ms);
@@ -403,13 +415,10 @@ suite("router/lock-waits", (test) => {
     }
   });
 
-  test("a lease that ends before its slow reply gives TRYAGAIN, or nil after the wait, and leaves nothing", () => {
-    for (const [waitMs, expected] of [
-      [60_000, "TRYAGAIN"],
-      [100, "nil"],
-    ] as const) {
+  test("an immediate grant whose lease ends before its reply gives UNKNOWN, because it may have ended an earlier hold", () => {
+    for (const waitMs of [60_000, 100]) {
       for (const role of [0, 1] as const) {
-        const world = ClusterWorld.ready({ groups: 1 });
+        const world = ready({ groups: 1 });
         const client = new LockClient(byRole(world, 0)[role]);
         for (const { disk } of world.nodes) disk.ms = 400;
         const terms = { ttlMs: 50, waitMs };
@@ -419,15 +428,18 @@ suite("router/lock-waits", (test) => {
           client.askAll(acquireAll(["0m", "0n"], "waiter", terms)),
         ];
 
-        for (const answer of answers) assert.is(told(world, answer), expected);
+        const [exclusive, shared = "", all] = answers.map((answer) => told(world, answer));
+        assert.equal([exclusive, all], ["UNKNOWN", "UNKNOWN"]);
+        // A shared hold is listed until its expiry is logged, which can prove that it was new.
+        assert.ok(["UNKNOWN", waitMs === 100 ? "nil" : "TRYAGAIN"].includes(shared), shared);
         atRest(world);
         for (const key of ["0k", "0l", "0m", "0n"]) assert.is(holderOf(world, key), "");
       }
     }
   });
 
-  test("a late grant that has entered an earlier hold is not reported as having had no effect", () => {
-    const world = ClusterWorld.ready({ groups: 1 });
+  test("a late grant that has entered an earlier hold is delivered with its present lease and count", () => {
+    const world = ready({ groups: 1 });
     const [leader, , frozen] = byRole(world, 0);
     const first = new LockClient(leader);
     const terms = { ttlMs: 1_000, reentrant: true };
@@ -440,13 +452,14 @@ suite("router/lock-waits", (test) => {
     world.pass(1_500);
     frozen.thaw();
 
-    assert.is(told(world, answer), "UNKNOWN");
+    const [, remainingMs, holds] = world.answered(answer) as readonly number[];
+    assert.equal([Math.round(Number(remainingMs) / 1_000), holds], [58, 3]);
     assert.is(holderOf(world, "0k"), "holder");
   });
 
   test("a slow leader subtracts its delay from the reported lease", () => {
     for (const ttlMs of [200, 60_000]) {
-      const world = ClusterWorld.ready();
+      const world = ready();
       const [leader, one, two] = byRole(world, 0);
       const first = holder(world, one, "0k");
       const answer = new LockClient(two).ask(acquire("0k", "waiter", { ttlMs }));
@@ -471,7 +484,7 @@ suite("router/lock-waits", (test) => {
     stop: (typeof STOPS)[number] = "freeze",
     meanwhile: (answer: LockAnswer) => void = () => undefined,
   ): LockAnswer {
-    const world = ClusterWorld.ready();
+    const world = ready();
     const [leader, , frozen] = byRole(world, 0);
     const first = holder(world, leader, "0k");
     const answer = new LockClient(frozen).ask(acquire("0k", "waiter", { waitMs: 5_000, ...terms }));
@@ -499,9 +512,9 @@ suite("router/lock-waits", (test) => {
     }
   });
 
-  test("a late grant returns TRYAGAIN if its lease or session may have ended", () => {
+  test("a late grant that cannot be confirmed returns UNKNOWN if its lease or session may have ended", () => {
     for (const terms of [{ ttlMs: 4_000 }, { bind: true }, { bind: true, ttlMs: 0 }]) {
-      for (const stop of STOPS) assert.is(toldLate(terms, stop).told, "TRYAGAIN", stop);
+      for (const stop of STOPS) assert.is(toldLate(terms, stop).told, "UNKNOWN", stop);
     }
   });
 
@@ -513,7 +526,7 @@ suite("router/lock-waits", (test) => {
     grant: () => void;
     assertCounted: () => void;
   } {
-    const world = ClusterWorld.ready();
+    const world = ready();
     const [leader, , node] = byRole(world, 0);
     const first = holder(world, leader, "0j");
     told(world, first.ask(acquire("0k", "waiter", { reentrant: true })));
@@ -575,7 +588,7 @@ suite("router/lock-waits", (test) => {
   });
 
   test("a stopping node returns UNKNOWN for a re-entry whose reply is lost", () => {
-    const world = ClusterWorld.ready();
+    const world = ready();
     const [, , node] = byRole(world, 0);
     const answer = holder(world, node, "0k").ask(acquire("0k", "holder", { reentrant: true }));
     world.pass(2);
@@ -591,7 +604,7 @@ suite("router/lock-waits", (test) => {
     node: TestNode;
     answer: LockAnswer;
   } {
-    const world = ClusterWorld.ready();
+    const world = ready();
     const [leader, , node] = byRole(world, 0);
     const first = holder(world, leader, "0k");
     const terms = { reentrant: true, waitMs: 1_000, ...more };
@@ -611,11 +624,51 @@ suite("router/lock-waits", (test) => {
     assert.is(told(world, answer), "UNKNOWN");
   });
 
-  test("a stopping node returns TRYAGAIN for such a wait with SEQ, whose retry counts once", () => {
-    const { world, node, answer } = grantedUnseen({ sequence: { id: "a", number: 1 } });
+  test("a stopping node that cannot cancel a wait returns UNKNOWN, also if a retry would count once", () => {
+    for (const terms of [{ sequence: { id: "a", number: 1 } }, { reentrant: false }]) {
+      const { world, node, answer } = grantedUnseen(terms);
+      node.core.locks.stop(() => undefined);
+
+      assert.is(told(world, answer), "UNKNOWN");
+    }
+  });
+
+  test("a stopping node returns UNKNOWN for the wait of a resumable session, which stays queued", () => {
+    const world = ready();
+    const [leader, , node] = byRole(world, 0);
+    const first = holder(world, leader, "0k");
+    const client = new LockClient(node);
+    const id = client.id();
+    const answer = client.ask(acquire("0k", "waiter"));
+    queued(world, "0k", 1);
+    node.core.locks.stop(() => undefined);
+
+    assert.is(told(world, answer), "UNKNOWN");
+    world.answered(new LockClient(leader).resume(id));
+    world.answered(first.release("0k", "holder"));
+    assert.is(holderOf(world, "0k"), "waiter");
+  });
+
+  test("a stopping node cancels a reentrant wait for several locks in the queue, and returns TRYAGAIN", () => {
+    const { world, node, answer } = reentering();
     node.core.locks.stop(() => undefined);
 
     assert.is(told(world, answer), "TRYAGAIN");
+  });
+
+  test("below the feature level, a cancellation says that nothing happened only for a request without an earlier hold", () => {
+    const world = ClusterWorld.ready({ featureLevels: { 1: FEATURES.cancellationOutcomes - 1 } });
+    const client = holder(world, byRole(world, 0)[2], "0k");
+    const answers = [
+      client.ask(acquire("0k", "other")),
+      client.ask(acquire("0k", "holder", { mode: "shared" })),
+    ];
+    for (const { request } of answers) request?.interrupt(null);
+
+    assert.equal(
+      answers.map((answer) => told(world, answer)),
+      ["nil", "UNKNOWN"],
+    );
   });
 
   test("a reentrant wait whose interruption does not reach the group returns UNKNOWN", () => {
@@ -626,7 +679,7 @@ suite("router/lock-waits", (test) => {
   });
 
   test("a stopping node that cancels a reentrant wait in the queue returns TRYAGAIN", () => {
-    const world = ClusterWorld.ready();
+    const world = ready();
     const [leader, , node] = byRole(world, 0);
     holder(world, leader, "0k");
     const answer = new LockClient(node).ask(acquire("0k", "waiter", { reentrant: true }));
@@ -637,7 +690,7 @@ suite("router/lock-waits", (test) => {
   });
 
   test("a reentrant wait for one lock that is interrupted in the queue returns nil", () => {
-    const world = ClusterWorld.ready();
+    const world = ready();
     const [leader, , node] = byRole(world, 0);
     holder(world, leader, "0k");
     const answer = new LockClient(node).ask(acquire("0k", "waiter", { reentrant: true }));
@@ -663,7 +716,7 @@ suite("router/lock-waits", (test) => {
   });
 
   test("a grant in a snapshot is not delivered if the lock has since passed to another owner", () => {
-    const world = ClusterWorld.ready();
+    const world = ready();
     const [leader, , away] = byRole(world, 0);
     const first = holder(world, leader, "0k");
     const answer = new LockClient(away).ask(acquire("0k", "waiter", { ttlMs: 3_000 }));
@@ -690,7 +743,7 @@ suite("router/lock-waits", (test) => {
     const seen: string[] = [];
     for (const outcome of ["granted", "waiting"]) {
       for (const ms of [1, 2, 3]) {
-        const world = ClusterWorld.ready();
+        const world = ready();
         const [leader, one, two] = byRole(world, 0);
         const first = holder(world, one, "0k");
         const answer = new LockClient(leader).ask(acquire("0k", "waiter"));
@@ -722,7 +775,7 @@ suite("router/lock-waits", (test) => {
   });
 
   test("a waiter keeps its position when its node installs an older snapshot", () => {
-    const world = ClusterWorld.ready();
+    const world = ready();
     const [leader, other, away] = byRole(world, 0);
     const first = holder(world, other, "0k");
     world.cut(away.id);
@@ -751,7 +804,7 @@ suite("router/lock-waits", (test) => {
   });
 
   test("a multi-key grant that a snapshot shows only in part returns UNKNOWN, and is withdrawn", () => {
-    const world = ClusterWorld.ready();
+    const world = ready();
     const [leader, , away] = byRole(world, 0);
     const first = holder(world, leader, "0j");
     const client = new LockClient(away);
@@ -775,7 +828,7 @@ suite("router/lock-waits", (test) => {
   });
 
   test("without a majority, a wait times out with UNKNOWN, and leaves no waiter or holder", () => {
-    const world = ClusterWorld.ready();
+    const world = ready();
     const [leader, one, two] = byRole(world, 0);
     const first = holder(world, one, "0k");
     const answer = new LockClient(two).ask(acquire("0k", "waiter", { waitMs: 1_000 }));
@@ -796,7 +849,7 @@ suite("router/lock-waits", (test) => {
 
   test("a disconnect at any moment leaves no orphaned waiter or holder", () => {
     for (let ms = 0; ms < 16; ms += 1) {
-      const world = ClusterWorld.ready();
+      const world = ready();
       const [, one, two] = byRole(world, 0);
       const first = holder(world, one, "0k");
       const client = new LockClient(two);
@@ -823,7 +876,7 @@ suite("router/lock-waits", (test) => {
 
   test("an immediate grant is released if its client disconnects before the reply", () => {
     for (let ms = 0; ms < 8; ms += 1) {
-      const world = ClusterWorld.ready();
+      const world = ready();
       const [, one] = byRole(world, 0);
       const client = new LockClient(one);
       const answer = client.ask(acquire("0k", "gone", { waitMs: 0 }));
@@ -840,7 +893,7 @@ suite("router/lock-waits", (test) => {
 
   test("a disconnect does not release a grant that its owner has requested again", () => {
     for (let ms = 0; ms < 10; ms += 1) {
-      const world = ClusterWorld.ready();
+      const world = ready();
       const [, one, two] = byRole(world, 0);
       const first = holder(world, two, "0k");
       const client = new LockClient(one);
@@ -861,7 +914,7 @@ suite("router/lock-waits", (test) => {
 
   test("an interrupted wait returns nil, and its undelivered grant is released", () => {
     for (let ms = 0; ms < 8; ms += 1) {
-      const world = ClusterWorld.ready();
+      const world = ready();
       const [, one, two] = byRole(world, 0);
       const first = holder(world, one, "0k");
       const answer = new LockClient(two).ask(acquire("0k", "waiter"));
@@ -882,7 +935,7 @@ suite("router/lock-waits", (test) => {
 
   test("an interrupted wait does not return a grant that has expired meanwhile", () => {
     for (let ms = 0; ms < 8; ms += 1) {
-      const world = ClusterWorld.ready();
+      const world = ready();
       const [leader, one, two] = byRole(world, 0);
       const first = holder(world, one, "0k");
       const answer = new LockClient(two).ask(acquire("0k", "waiter", { ttlMs: 100 }));
@@ -957,7 +1010,7 @@ suite("router/lock-waits", (test) => {
   });
 
   test("a reentrant request returns its grant even if it is interrupted in flight", () => {
-    const world = ClusterWorld.ready();
+    const world = ready();
     const [leader, , two] = byRole(world, 0);
     const client = holder(world, two, "0k");
 
@@ -971,7 +1024,7 @@ suite("router/lock-waits", (test) => {
   });
 
   test("pending requests beyond the limit per connection get TRYAGAIN", () => {
-    const world = ClusterWorld.ready({ nodes: 1 });
+    const world = ready({ nodes: 1 });
     const client = new LockClient(world.leader(0));
     for (let at = 0; at < 10_000; at += 1) client.ask(acquire(`0k${at}`, "me", { waitMs: 1 }));
 
@@ -979,7 +1032,7 @@ suite("router/lock-waits", (test) => {
   });
 
   test("a node that stops tells its waiting clients to ask another node, after their sessions have ended", () => {
-    const world = ClusterWorld.ready();
+    const world = ready();
     const [, one, two] = byRole(world, 0);
     const first = holder(world, one, "0k");
     const answer = new LockClient(two).ask(acquire("0k", "stopped"));

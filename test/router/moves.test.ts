@@ -304,7 +304,8 @@ suite("router/moves", (test) => {
         world.heal();
         if (end === "is cancelled") all.request?.interrupt(null);
         if (end === "loses its client") locks.sessions.close(client.session);
-        else assert.is(world.answered(all), null);
+        // The grant has also taken over the earlier lock.
+        else assert.match(textOf(world.answered(all)), /^UNKNOWN /);
         world.pass(1_000);
         assert.is(routes.hasMoved, knowsMove);
 

@@ -11,7 +11,7 @@ export const INTERNAL_KINDS = [
   "tenant-usage" as const,
   "backup-done" as const,
   "level-hold" as const,
-  ...(["resent-read", "wait-undo", "streams-ended", "pops-delivered"] as const),
+  ...(["resent-read", "wait-cancel", "wait-undo", "streams-ended", "pops-delivered"] as const),
   ...(["state-scan", "raise-tokens"] as const),
   ...(["history-options", "history-configure", "history-confirm", "history-action"] as const),
   ...(["history-rewind", "history-late-start"] as const),

@@ -180,6 +180,23 @@ function waitsGivenUp(log: Recorder): void {
   for (const request of [3, 1, 9]) log.run(giveUpOperation(withdrawal(request)));
 }
 
+function waitsCancelled(log: Recorder): void {
+  const cancel = (request: number, owner: string, tokens: readonly string[] = []): void => {
+    const terms = { isAll: false, isExclusive: false, hadNoHold: false, isGivenUp: false };
+    const lockFields = { db: 0, locks: ["lock"], owner, tokens };
+    const operation = { ...withdrawal(request), kind: "wait-cancel", ...lockFields } as const;
+    log.run(guarded({ ...operation, ...terms }, { slot: keySlot(0, "lock") }));
+  };
+  log.run(asking("lock", "holder", asker(1)));
+  log.run(asking("lock", "waiter", { ...WAIT, ...asker(2) }));
+  cancel(2, "waiter");
+  const downgraded = log.run(asking("lock", "holder", { mode: "shared", ...asker(3) }));
+  cancel(3, "holder");
+  cancel(3, "holder", [String((downgraded as readonly unknown[])[0])]);
+  log.run(asking("lock", "reader", { mode: "shared", ...asker(4) }));
+  cancel(4, "reader");
+}
+
 function requestLookups(log: Recorder): void {
   log.run(asking("lock", "holder", asker(1)));
   log.run(asking("lock", "waiter", { ...WAIT, ...asker(2) }));
@@ -617,6 +634,7 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "lock-element", level: 17, run: elementWaits },
   { name: "lock-element-back", level: 17, run: elementsPutBack },
   { name: "lock-giveup", level: 17, run: waitsGivenUp },
+  { name: "wait-cancel", level: 19, run: waitsCancelled },
   { name: "lock-requests", level: 17, run: requestLookups },
   { name: "lock-ticket-slot", level: 17, run: ticketSlots },
   { name: "script-known", level: 17, run: knownScripts },

@@ -33,6 +33,7 @@ import {
   popsDeliveredEntry,
   resentReadEntry,
   streamsEndedEntry,
+  waitCancelEntry,
   unblockEntry,
   waitUndoEntry,
   splitEntry,
@@ -511,6 +512,13 @@ suite("wire/entry-codec", (test) => {
     assert.equal(encodeEntry(unblockEntry), bytes);
   });
 
+  test("the cancellation of a lock request has its golden bytes", () => {
+    const bytes = golden("wait-cancel-v1/entry", () => encodeEntry(waitCancelEntry));
+
+    assert.equal(decodeEntry(bytes), waitCancelEntry);
+    assert.equal(encodeEntry(waitCancelEntry), bytes);
+  });
+
   test("the end of streams has its golden bytes", () => {
     const bytes = golden("named-waits-v2/streams-ended", () => encodeEntry(streamsEndedEntry));
 
@@ -572,6 +580,7 @@ suite("wire/entry-codec", (test) => {
         waitUndoEntry,
         streamsEndedEntry,
         popsDeliveredEntry,
+        waitCancelEntry,
       ),
       new Set(kinds),
     );

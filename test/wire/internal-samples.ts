@@ -286,6 +286,17 @@ export const unblockEntry: Entry = {
   operations: waitUndoEntry.operations.map((undo) => ({ ...undo, error: "UNBLOCKED" })),
 };
 
+export const waitCancelEntry: Entry = {
+  ...internalEntry,
+  operations: [
+    {
+      ...{ kind: "wait-cancel", session: "s", node: 3, boot: 4, request: 5, db: 1 },
+      ...{ locks: ["a", "b"], owner: "me", tokens: ["7", "8"], isAll: true, isExclusive: false },
+      ...{ hadNoHold: true, isGivenUp: false },
+    },
+  ],
+};
+
 export const streamsEndedEntry: Entry = {
   ...internalEntry,
   operations: [

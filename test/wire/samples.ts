@@ -322,6 +322,11 @@ const fields: {
   },
   "abandon-read": { subject: fc.constantFrom("counters", "packet") },
   "counter-mark": { counters, wallMs: row, silent: fc.array(row, { maxLength: 3 }) },
+  "wait-cancel": {
+    ...{ ...requestFields, db: keyFields.db, locks: fc.array(text), owner: text },
+    ...{ tokens: fc.array(text), isAll: fc.boolean(), isExclusive: fc.boolean() },
+    ...{ hadNoHold: fc.boolean(), isGivenUp: fc.boolean() },
+  },
   "wait-undo": {
     ...{
       db: keyFields.db,

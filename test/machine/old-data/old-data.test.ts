@@ -2,7 +2,7 @@
 import * as assert from "uvu/assert";
 import type { Reply } from "../../../src/base/reply.ts";
 import { TAKEN } from "../../../src/machine/moves/move-steps.ts";
-import { UNDO } from "../../../src/machine/receipts/named-waits.ts";
+import { UNDO } from "../../../src/machine/locks/cancel.ts";
 import { redlockDatabase } from "../../../src/server/server.ts";
 import { Cluster } from "../../commands/tenant-fixture.ts";
 import { suite } from "../../support/suite.ts";

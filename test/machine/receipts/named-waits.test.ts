@@ -5,11 +5,11 @@ import { RECEIPT_KEPT_MS, RECEIPT_WAIT_REPLY_BYTES_MAX } from "../../../src/base
 import type { Reply } from "../../../src/base/reply.ts";
 import { errorReply } from "../../../src/base/reply.ts";
 import * as errors from "../../../src/machine/error-replies.ts";
-import { UNDO } from "../../../src/machine/receipts/named-waits.ts";
+import { UNDO } from "../../../src/machine/locks/cancel.ts";
 import { isMoved, QUEUED } from "../../../src/machine/replies/results.ts";
 import { suite } from "../../support/suite.ts";
-import { askingAll, releasing, stateOf } from "../locks/lock-rig.ts";
-import { Disk, increment } from "../machine-fixture.ts";
+import { asking, askingAll, releasing, stateOf } from "../locks/lock-rig.ts";
+import { Disk, increment, Rig } from "../machine-fixture.ts";
 import { Group } from "../moves/move-rig.ts";
 import { applyNamed, nameOf } from "./named.ts";
 import { LONG_MS, NamedWait } from "./named-wait.ts";
@@ -40,6 +40,19 @@ function granted() {
 }
 
 suite("machine/named waits", (test) => {
+  test("[L20] a downgrade whose lease has ended is neither repeated nor reported as undone", () => {
+    for (const next of ["send", "undo"] as const) {
+      const rig = new Rig();
+      rig.apply(asking("k", "writer", { ttlMs: LONG_MS }));
+      const downgrade = NamedWait.lock("writer", { mode: "shared", ttlMs: 1_000 });
+      downgrade.send(rig, 1);
+      rig.pass(2_000);
+
+      assert.is(downgrade[next](rig, 2), next === "send" ? errors.RESEND_UNKNOWN : UNDO.unknown);
+      assert.is(downgrade.undo(rig, 3), UNDO.unknown);
+    }
+  });
+
   test("a later attempt takes over the waiter, its position and its notification", () => {
     const { rig, wait } = queued();
 

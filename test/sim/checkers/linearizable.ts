@@ -214,8 +214,7 @@ export class Linearizable implements Checker {
    * Such a waiter held the key during part of its call. `lock-refused.ts` checks that it holds nothing after
    * the reply.
    *
-   * Allowed by locks.md: "If a grant reaches the node so late that it may have ended, the call returns TRYAGAIN or,
-   * after its time, nil, and the owner holds nothing."
+   * Allowed by locks.md: "The lock may still have been granted and have ended again before the reply."
    */
   #asItWas(call: Call): Call {
     const { action, outcome, reply } = call;

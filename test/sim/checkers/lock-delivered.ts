@@ -4,7 +4,7 @@
  * retry. A lagging node may reply that the outcome is in doubt.
  */
 import type { GroupId, LogIndex, NodeId } from "../../../src/base/ids.ts";
-import { REENTRY_DOUBTFUL, WAIT_DOUBTFUL } from "../../../src/group/error-replies.ts";
+import { GRANT_UNCONFIRMED } from "../../../src/group/error-replies.ts";
 import type { LockCall } from "../lock-history.ts";
 import { claimOf } from "../lock-history.ts";
 import type { LockMachineTwin } from "../../twin/lock-machine.twin.ts";
@@ -65,11 +65,8 @@ export class LockDelivered implements Checker {
     const { ask, outcome, reply, node, interrupted } = call;
     // A missing reply means that the connection broke, so the grant could not be delivered.
     if (ask.kind !== "lock-wait" || interrupted || reply === null || outcome === "answered") return;
-    // Allowed by locks.md: "If a grant reaches the node so late that it may have ended, the call returns TRYAGAIN or,
-    // after its time, nil, and the owner holds nothing."
-    if (reply === WAIT_DOUBTFUL) return;
-    // Allowed by locks.md: "With REENTRANT, it can return UNKNOWN, because the hold count may have risen."
-    if (reply === REENTRY_DOUBTFUL && ask.operation.reentrant) return;
+    // Allowed by locks.md: "So does a call whose node cannot confirm a late grant."
+    if (reply === GRANT_UNCONFIRMED) return;
     const { owner } = ask.operation;
     const keys = ask.operation.kind === "lock-acquire" ? [ask.operation.key] : ask.operation.keys;
     const grant = this.#grants.get(owner);

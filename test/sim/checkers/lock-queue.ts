@@ -11,7 +11,7 @@ import type { GroupId, LogIndex } from "../../../src/base/ids.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { isError } from "../../../src/base/reply.ts";
 import type { OperationOrigin } from "../../../src/machine/entry.ts";
-import type { Operation } from "../../../src/machine/operation.ts";
+import type { Operation, OperationOf } from "../../../src/machine/operation.ts";
 import { isMoved } from "../../../src/machine/replies/results.ts";
 import { isInternal } from "../../twin/internal-operations.ts";
 import { Difference, nameOf } from "../../twin/lock-comparison.ts";
@@ -139,7 +139,8 @@ export class LockQueue implements Checker {
       const transfer = step.transfers?.get(index);
       if (transfer !== undefined) this.#transfer(twin, transfer);
       const givenUp = givenUpBy(applied);
-      let operation = givenUp ?? applied;
+      const isCancel = applied.kind === "wait-cancel";
+      let operation = givenUp ?? (isCancel ? withdrawalOf(applied) : applied);
       const reply = step.replies[index] ?? null;
       const origin = origins.get(index);
       if (isError(reply) && NOT_NOW.test(reply.text)) continue;
@@ -160,7 +161,8 @@ export class LockQueue implements Checker {
           ? twin.run(comparison.forTwin(withoutScript(operation), twin))
           : twin.giveUp(givenUp);
       // When a session is resumed, a group whose slots have moved returns no result to compare.
-      expected.push(isMoved(reply) ? { kind: "anything" } : answer);
+      // `LockRefused` checks the report of a cancellation against the twin's holders.
+      expected.push(isMoved(reply) || isCancel ? { kind: "anything" } : answer);
       this.#count(operation, reply);
     }
     comparison.noteTokens(twin);
@@ -262,11 +264,21 @@ function isOfLocks(operation: Operation): boolean {
   return operation.kind.startsWith("lock-") && !isInternal(operation);
 }
 
-/** Converts a `lock-give-up` operation to the withdrawal of its request. Returns null for other operations. */
+function withdrawalOf({
+  session,
+  node,
+  boot,
+  request,
+}: OperationOf<"lock-give-up" | "wait-cancel">): OperationOf<"lock-withdraw"> {
+  return { kind: "lock-withdraw", session, node, boot, request };
+}
+
+/** Converts the operation of CLIENT UNBLOCK to the withdrawal of its request. Returns null for other operations. */
 export function givenUpBy(
   operation: Operation,
 ): Extract<Operation, { kind: "lock-withdraw" }> | null {
-  return operation.kind === "lock-give-up" ? { ...operation, kind: "lock-withdraw" } : null;
+  if (operation.kind === "wait-cancel") return operation.isGivenUp ? withdrawalOf(operation) : null;
+  return operation.kind === "lock-give-up" ? withdrawalOf(operation) : null;
 }
 
 /** Replaces a release or extend script with the equivalent single operation. */
