@@ -1101,8 +1101,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "what comes after a pause counts as new",
     file: "router/lock-request-tracker.ts",
-    find: "if (!request.isGrant(reply) || (isFromLeader && sinceMs === null))",
-    replace: "if (!request.isGrant(reply) || isFromLeader)",
+    find: "if (!isGrantOf(request, reply) || (isFromLeader && sinceMs === null))",
+    replace: "if (!isGrantOf(request, reply) || isFromLeader)",
     scenario: {
       file: "router/lock-waits.test.ts",
       title: "a grant delayed by a frozen node reports the remaining lease",
@@ -1111,14 +1111,14 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a leader that leads no more tells of a grant as if it were new",
     file: "router/lock-request-tracker.ts",
-    find: "if (!request.isGrant(reply) || (isFromLeader && sinceMs === null))",
+    find: "if (!isGrantOf(request, reply) || (isFromLeader && sinceMs === null))",
     replace: "if (request.number > 0)",
     scenario: { file: "router/lock-waits.test.ts", title: "a leader that was frozen" },
   },
   {
     title: "an element goes back each time that its node hears of it",
-    file: "router/lock-request.ts",
-    find: "    this.#state = SETTLED;\n    table.removeWait(this);\n",
+    file: "router/pop-request.ts",
+    find: "    this.#isSettled = true;\n    this.#endReclaiming();\n",
     replace: "",
     scenario: {
       file: "router/elements-left.test.ts",
@@ -1311,10 +1311,31 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "a wait that others end goes on behind the answer",
-    file: "router/lock-request.ts",
-    find: "    this.#sendWithdrawal(isGivenUp",
-    replace: "    this.#answer(null);\n    this.#sendWithdrawal(isGivenUp",
+    file: "router/group-request.ts",
+    find: "    this.sendCancellation(cause, isGivenUp);",
+    replace: "    this.#finish(cause);\n    this.sendCancellation(cause, isGivenUp);",
     flags: ["--lock-clients=12"],
+  },
+  {
+    title: "a stopping node returns TRYAGAIN without the group's answer [L20]",
+    file: "router/group-request.ts",
+    find: "this.undo === null ? chooseReply(ending, null) : errors.WAIT_STOPPED",
+    replace: "errors.WAIT_STOPPED",
+    scenario: { file: "sim/endings.long.ts", title: "requests are sent directly" },
+  },
+  {
+    title: "a cancellation overlooks a downgrade whose lease has ended [L20]",
+    file: "machine/locks/cancel.ts",
+    find: "(isAllNew || operation.hadNoHold) && holds",
+    replace: "holds",
+    scenario: { file: "sim/endings.long.ts", title: "requests are sent directly" },
+  },
+  {
+    title: "an undo overlooks what a request has done to an earlier hold [L20]",
+    file: "machine/receipts/named-waits.ts",
+    find: "kinds.startsWith(BY_HOLDER) &&",
+    replace: "false &&",
+    scenario: { file: "sim/endings.long.ts", title: "requests are sent through an agent" },
   },
   {
     title: "a client has its turn while it is away",
@@ -1997,9 +2018,9 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     title: "a node withdraws a named grant that another node has delivered",
-    file: "router/lock-request.ts",
-    find: "    if (this.name !== null) return;\n",
-    replace: "",
+    file: "router/group-request.ts",
+    find: "if (this.name === null) this.sendWithdrawal();",
+    replace: "this.sendWithdrawal();",
     flags: RESENDS,
   },
   {

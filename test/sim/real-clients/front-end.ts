@@ -201,14 +201,14 @@ export class FrontEnd implements NodeFrontEnd {
     });
   }
 
-  /** Stops the node as SIGTERM does. */
-  stopGracefully(): void {
+  /** Stops the node as SIGTERM does. A patient operator does not kill it before it has answered its waiters. */
+  stopGracefully({ isPatient } = { isPatient: false }): void {
     const { core } = this.#node;
     if (core === null || !this.isServing || !this.process.running) return;
     this.#isStopping = true;
     const exit = (): void => this.process.outside(0, () => this.#node.kill());
     this.#scheduler.after(STOP_MS.all, () => {
-      if (!core.locks.cleanups.has("wait-undo")) exit();
+      if (!isPatient && !core.locks.cleanups.has("wait-undo")) exit();
       else this.#scheduler.after(STOP_MS.withUndo - STOP_MS.all, exit);
     });
     let stepsLeft = 2;

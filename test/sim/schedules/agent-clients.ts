@@ -1,11 +1,11 @@
 /** Applications that wait for a lock and for list elements, behind one agent at the follower and one at the leader. */
-import { assert, present } from "../../../src/base/assert.ts";
+import { present } from "../../../src/base/assert.ts";
 import { isErrorReply } from "../../../src/resp/reply-parser.ts";
 import type { SimAgent } from "../../agent/sim-fleet.ts";
 import type { AppConnection, Result } from "../agents/connection.ts";
 import { Violation } from "../checkers/checker.ts";
 import type { Step, Workload } from "./schedule.ts";
-import type { Program, Role, Stage } from "./stage.ts";
+import type { Program, Stage } from "./stage.ts";
 import { TAG } from "./stage.ts";
 
 const [LOCK, LIST] = [`${TAG}lock`, `${TAG}list`];
@@ -33,7 +33,7 @@ export class AgentClients implements Workload {
 
   constructor(stage: Stage) {
     this.#stage = stage;
-    this.#agents = [this.#startAgent("follower"), this.#startAgent("leader")];
+    this.#agents = [stage.startAgent("follower"), stage.startAgent("leader")];
     for (let waiter = 0; waiter <= WAITERS; waiter += 1) this.#start(this.#locker(waiter));
     for (let waiter = 0; waiter < WAITERS; waiter += 1) this.#start(this.#popper(waiter));
     this.#start(this.#pusher());
@@ -120,16 +120,6 @@ export class AgentClients implements Workload {
       yield* stage.sleep(200);
       return undefined;
     };
-  }
-
-  /** An agent chooses its node at random. */
-  #startAgent(role: Role): SimAgent {
-    for (let attempt = 0; ; attempt += 1) {
-      const agent = this.#stage.fleet.startAgent(`${role} ${attempt}`);
-      if (agent.node === this.#stage.node(role).id) return agent;
-      assert(attempt < 50, "the agents spread over the nodes");
-      agent.stop();
-    }
   }
 
   #start(program: Program): void {

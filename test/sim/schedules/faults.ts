@@ -68,6 +68,20 @@ export const MUTE_FOLLOWER: Fault = {
   },
 };
 
+/** The follower's requests still reach the leader, but it learns nothing of their results. */
+export const DEAFEN_FOLLOWER: Fault = {
+  name: "hold back all messages to the follower",
+  begin(stage) {
+    const { network } = stage.fleet.cluster;
+    const { id } = stage.node("follower");
+    const peers = [stage.node("leader").id, stage.node("third node").id];
+    for (const peer of peers) network.cut(peer, id);
+    return () => {
+      for (const peer of peers) network.join(peer, id);
+    };
+  },
+};
+
 export function cutFollowerFrom(role: Role): Fault {
   return {
     name: `cut the link between the follower and the ${role}`,

@@ -49,7 +49,7 @@ const FINISH_MS_MAX = 20_000;
 
 const RARE_KINDS: ReadonlySet<Operation["kind"]> = new Set([
   ...(["lock-node-lost", "lock-session-end", "lock-session-attach"] as const),
-  ...(["lock-withdraw", "wait-undo"] as const),
+  ...(["lock-withdraw", "wait-cancel", "wait-undo"] as const),
 ]);
 
 function rareNames({ operations }: Entry): string[] {

@@ -3,6 +3,7 @@ import { assert, present } from "../../../src/base/assert.ts";
 import type { GroupId, NodeId } from "../../../src/base/ids.ts";
 import type { NodeCore } from "../../../src/core/node-core.ts";
 import type { Entry } from "../../../src/machine/entry.ts";
+import type { SimAgent } from "../../agent/sim-fleet.ts";
 import { NODES, SimFleet } from "../../agent/sim-fleet.ts";
 import type { AppConnection, Result } from "../agents/connection.ts";
 import type { SimNode } from "../sim-node.ts";
@@ -60,6 +61,16 @@ export class Stage {
 
   node(role: Role): SimNode {
     return present(this.fleet.cluster.nodes[this.#roles[role] - 1], "each role has a node");
+  }
+
+  /** Starts agents until one has chosen this node, and stops the others. */
+  startAgent(role: Role): SimAgent {
+    for (let attempt = 0; ; attempt += 1) {
+      const agent = this.fleet.startAgent(`${role} ${attempt}`);
+      if (agent.node === this.node(role).id) return agent;
+      assert(attempt < 50, "the agents spread over the nodes");
+      agent.stop();
+    }
   }
 
   /** Runs a program up to its first wait. */
