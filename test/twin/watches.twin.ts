@@ -1,19 +1,26 @@
 /** A reference model of WATCH for missing keys. As in Redis, each creation of a key marks the watches on it. */
 export interface TwinWatch {
+  readonly db: number;
   readonly key: string;
   /** The version that the machine has returned. */
   readonly version: string;
   hasExisted: boolean;
+  /** The deletions in all databases since the WATCH. */
+  deletions: number;
 }
 
 export class WatchesTwin {
   readonly open: TwinWatch[] = [];
 
-  watch(key: string, version: string): void {
-    this.open.push({ key, version, hasExisted: false });
+  watch(key: string, version: string, db = 0): void {
+    this.open.push({ db, key, version, hasExisted: false, deletions: 0 });
   }
 
-  created(key: string): void {
-    for (const watch of this.open) if (watch.key === key) watch.hasExisted = true;
+  /** Call this when a key was created and deleted again. */
+  visited(key: string, db = 0): void {
+    for (const watch of this.open) {
+      watch.deletions += 1;
+      if (watch.key === key && watch.db === db) watch.hasExisted = true;
+    }
   }
 }

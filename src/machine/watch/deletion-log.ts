@@ -2,12 +2,15 @@
  * Lists the most recent deletions of each database, so that WATCH can notice a key that was created and deleted again.
  *
  * A deletion is stored as the mark of its key (`receipts/key-marks.ts`), and its *position* counts the earlier deletions
- * of its database. The log grows only at its end, so a checkpoint writes little more than the new marks. When the log
- * is full, the database with the most marks loses its oldest ones, so a busy tenant cannot displace a quiet one.
+ * of its database. The log grows only at its end, so a checkpoint writes little more than the new marks.
+ *
+ * A full log drops its oldest marks, so idle databases leave their room to busy ones. It spares the databases that stay
+ * within their share of a small reserve, so a busy tenant cannot displace a quiet one. Age is measured in row IDs.
  */
 import type { KeySlots } from "../../base/slots/key-slots.ts";
 import { DELETIONS_KEPT_MAX, GROUP_DELETIONS_KEPT_MIN } from "../../base/limits.ts";
 import type { Digest } from "../checks/digest.ts";
+import { FEATURES } from "../feature-level.ts";
 import type { Ownership } from "../moves/ownership.ts";
 import { decodeMarks, encodeMark, MARK_BYTES, slotOfMark } from "../receipts/key-marks.ts";
 import { rowFormat } from "../checkpoint/row-fields.ts";
@@ -16,6 +19,12 @@ import { markOf, NOT_STORED } from "../checkpoint/row-ledger.ts";
 
 /** The marks in one checkpoint row. */
 const CHUNK_MARKS = 256;
+
+/** The part of the log that is divided equally among the databases with marks. Changing it needs a feature level. */
+const RESERVE_PART = 1 / 8;
+
+/** The reserve keeps no marks that are older than this many row IDs. Changing it needs a feature level. */
+const RESERVE_AGE_ROWS = 16 * DELETIONS_KEPT_MAX;
 
 /** A slot move examines at most this many marks of a database, which takes about a millisecond. */
 const EXAMINED_MARKS_MAX = 65_536;
@@ -42,17 +51,22 @@ export interface DeletionChunk extends ChunkFields {
   storedMark: number;
 }
 
+interface Host {
+  readonly level: number;
+  readonly ownership: Ownership;
+}
+
 export class DeletionLog {
   readonly #rows: RowLedger;
-  readonly #ownership: Ownership;
+  readonly #host: Host;
   /** The chunks of each database, oldest first. A database keeps at least one, which stores its position. */
   readonly #chunks = new Map<number, DeletionChunk[]>();
   readonly #dirty = new Set<DeletionChunk>();
   #size = 0;
 
-  constructor(rows: RowLedger, ownership: Ownership) {
+  constructor(rows: RowLedger, host: Host) {
     this.#rows = rows;
-    this.#ownership = ownership;
+    this.#host = host;
   }
 
   get dirtySize(): number {
@@ -70,14 +84,18 @@ export class DeletionLog {
   }
 
   add(db: number, mark: number): void {
+    const ages = this.#host.level >= FEATURES.agingMarks;
     let chunk = this.#chunks.get(db)?.at(-1);
     if (chunk === undefined || chunk.marks.length === CHUNK_MARKS)
       chunk = this.#open(db, this.endOf(db));
+    else if (ages && this.#rows.next - chunk.row > CHUNK_MARKS) chunk = this.#renumber(chunk);
     chunk.marks.push(mark);
     this.#dirty.add(chunk);
     this.#size += 1;
-    const share = DELETIONS_KEPT_MAX / this.#ownership.facts.groups;
-    while (this.#size > Math.max(share, GROUP_DELETIONS_KEPT_MIN)) this.#dropOldest();
+    const share = DELETIONS_KEPT_MAX / this.#host.ownership.facts.groups;
+    const limit = Math.max(share, GROUP_DELETIONS_KEPT_MIN);
+    while (this.#size > limit)
+      this.#dropFirstChunk(ages ? this.#oldestDatabase(limit) : this.#largestDatabase());
   }
 
   /** Records that any key of the database may have been deleted. */
@@ -129,8 +147,15 @@ export class DeletionLog {
     return null;
   }
 
-  #open(database: number, first: number): DeletionChunk {
-    const chunk = { row: this.#rows.take(), database, first, marks: [], storedMark: NOT_STORED };
+  /** Gives the last chunk of a database a new row ID, so that its ID shows the age of its newest mark. */
+  #renumber(chunk: DeletionChunk): DeletionChunk {
+    this.#chunks.get(chunk.database)?.pop();
+    this.#discard(chunk);
+    return this.#open(chunk.database, chunk.first, [...chunk.marks]);
+  }
+
+  #open(database: number, first: number, marks: number[] = []): DeletionChunk {
+    const chunk = { row: this.#rows.take(), database, first, marks, storedMark: NOT_STORED };
     this.#append(chunk);
     this.#dirty.add(chunk);
     return chunk;
@@ -143,15 +168,32 @@ export class DeletionLog {
     this.#size += chunk.marks.length;
   }
 
-  #dropOldest(): void {
+  /** Returns the database with the oldest marks outside the reserve. A full log always has one. */
+  #oldestDatabase(limit: number): number {
+    const filled = [...this.#chunks.values()].filter((chunks) => sizeOf(chunks) > 0);
+    const reserved = (RESERVE_PART * limit) / filled.length;
+    let oldest = { row: Infinity, database: 0 };
+    for (const chunks of filled) {
+      const chunk = chunks[0] as DeletionChunk;
+      const isYoung = this.#rows.next - chunk.row <= RESERVE_AGE_ROWS;
+      if (chunk.row < oldest.row && !(isYoung && sizeOf(chunks) <= reserved)) oldest = chunk;
+    }
+    return oldest.database;
+  }
+
+  #largestDatabase(): number {
     let [largest, most] = [0, 0];
     for (const [db, chunks] of this.#chunks) {
-      const size = endOf(chunks) - (chunks[0]?.first ?? 0);
+      const size = sizeOf(chunks);
       // The order of the map differs between replicas.
       if (size > most || (size === most && db < largest)) [largest, most] = [db, size];
     }
-    const chunks = this.#chunks.get(largest) as DeletionChunk[];
-    if (chunks.length === 1) this.#open(largest, endOf(chunks));
+    return largest;
+  }
+
+  #dropFirstChunk(db: number): void {
+    const chunks = this.#chunks.get(db) as DeletionChunk[];
+    if (chunks.length === 1) this.#open(db, endOf(chunks));
     this.#discard(chunks.shift() as DeletionChunk);
   }
 
@@ -197,6 +239,10 @@ export function digestDeletions(digest: Digest, chunk: DeletionChunk): void {
 function endOf(chunks: readonly DeletionChunk[]): number {
   const last = chunks.at(-1);
   return last === undefined ? 0 : last.first + last.marks.length;
+}
+
+function sizeOf(chunks: readonly DeletionChunk[]): number {
+  return endOf(chunks) - (chunks[0]?.first ?? 0);
 }
 
 function markOfChunk({ row, first, marks }: DeletionChunk): number {

@@ -46,7 +46,7 @@ export class MissingKeys {
   constructor(rows: RowLedger, host: Host) {
     this.#rows = rows;
     this.#host = host;
-    this.deletions = new DeletionLog(rows, host.ownership);
+    this.deletions = new DeletionLog(rows, host);
     this.arrivals = new Arrivals(host.documents);
   }
 

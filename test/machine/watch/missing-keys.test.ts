@@ -2,6 +2,7 @@
 import * as assert from "uvu/assert";
 import { keySlot, KeySlots } from "../../../src/base/slots/key-slots.ts";
 import {
+  DATABASES,
   DELETIONS_KEPT_MAX,
   FLUSH_DELETIONS_MAX,
   GROUP_DELETIONS_KEPT_MIN,
@@ -138,7 +139,7 @@ suite("machine/missing-keys", (test) => {
     assert.ok(rig.commits(late, elsewhere));
   });
 
-  test("a full log forgets the deletions of the busiest database, and aborts its oldest watches [W1]", () => {
+  test("a full log forgets the oldest deletions, except those of a quiet database [W1]", () => {
     const rig = new Watching(0, { groups: GROUPS_MAX });
     assert.ok(DELETIONS_KEPT_MAX / GROUPS_MAX < GROUP_DELETIONS_KEPT_MIN);
     const [old, quiet] = [rig.watch("k"), rig.watch("k", 1)];
@@ -154,6 +155,56 @@ suite("machine/missing-keys", (test) => {
       [old, quiet, recent].map((watched) => rig.commits(watched)),
       [false, true, true],
     );
+  });
+
+  for (const level of [FEATURES.agingMarks - 1, FEATURES.agingMarks]) {
+    test(`idle databases leave their room to a busy one only from the feature level on: ${level}`, () => {
+      const rig = new Watching(0, { groups: GROUPS_MAX, level });
+      for (let db = 1; db < DATABASES; db += 1) rig.churn(200 + 10 * db, db);
+      const [busy, idle] = [rig.watch("k"), rig.watch("k", 1)];
+      rig.restart().churn(GROUP_DELETIONS_KEPT_MIN * 0.8);
+
+      assert.is(rig.restart().commits(busy), level >= FEATURES.agingMarks);
+      assert.ok(rig.commits(idle));
+    });
+  }
+
+  test("a new deletion does not age with the old ones of its database", () => {
+    const rig = new Watching(0, { groups: GROUPS_MAX });
+    for (let db = 1; db < DATABASES; db += 1) rig.churn(200, db);
+    rig.restart().churn(1_000);
+    const [untouched, visited] = [rig.watch("k", 1), rig.watch("other:0", 1)];
+    rig.churn(1, 1);
+    rig.restart().churn(GROUP_DELETIONS_KEPT_MIN / 2);
+
+    assert.equal([rig.restart().commits(untouched), rig.commits(visited)], [true, false]);
+  });
+
+  test("[property] a full log misses no deletion, keeps the recent ones and is the same after restarts [W1]", () => {
+    const outcomes = { commits: 0, aborts: 0, forgotten: 0 };
+    for (let seed = 1; seed <= 4; seed += 1) {
+      const random = new Prng(seed);
+      const rigs = [0, 1].map(() => new Watching(0, { groups: GROUPS_MAX }));
+      const [steady, restarted] = rigs as [Watching, Watching];
+      const twin = new WatchesTwin();
+      for (let step = 0; step < 80; step += 1) {
+        const [db, count] = [random.below(6), random.pick([1, 20, 200, 600])];
+        const key = `other:${random.below(1_200)}`;
+        twin.watch(key, steady.watch(key, db).version, db);
+        const churned = random.chance(1, 2) ? db : random.below(6);
+        for (const rig of rigs) rig.churn(count, churned);
+        for (let at = 0; at < count; at += 1) twin.visited(`other:${at}`, churned);
+        if (random.chance(1, 8)) restarted.restart();
+        const watch = random.pick(twin.open);
+        const [commits] = rigs.map((rig) => rig.commits(watch));
+        if (watch.hasExisted || watch.deletions < 0.7 * GROUP_DELETIONS_KEPT_MIN)
+          assert.is(commits, !watch.hasExisted, `seed ${seed}, step ${step}`);
+        outcomes[commits ? "commits" : watch.hasExisted ? "aborts" : "forgotten"] += 1;
+      }
+      assert.is(restarted.machine.digest(), steady.machine.digest());
+    }
+
+    assert.ok(Math.min(...Object.values(outcomes)) > 10, JSON.stringify(outcomes));
   });
 
   test("a checkpoint writes only the newest deletions", () => {
@@ -247,14 +298,14 @@ suite("machine/missing-keys", (test) => {
         else if (action === "restart") other.restart();
         else if (action === "visit") {
           owner.run(`set ${key} v`, `del ${key}`);
-          twin.created(key);
+          twin.visited(key);
         } else if (action === "move" && other !== owner) {
           owner.move(other, random.chance(1, 4) ? KeySlots.ALL : slotOf(key));
           for (const watch of twin.open) moved.add(watch);
         } else if (action === "exec" && twin.open.length > 0) {
           const watch = random.pick(twin.open);
           twin.open.splice(twin.open.indexOf(watch), 1);
-          const commits = ownerOf(watch.key).commits({ db: 0, ...watch });
+          const commits = ownerOf(watch.key).commits(watch);
           if (watch.hasExisted || !moved.has(watch))
             assert.is(commits, !watch.hasExisted, `seed ${seed}, step ${step}`);
           outcomes[commits ? (moved.has(watch) ? "movedCommits" : "commits") : "aborts"] += 1;
