@@ -665,6 +665,20 @@ export const MUTANTS: readonly Mutant[] = [
     flags: ["--tenant", "--faults=crash"],
   },
   {
+    title: "a DELAY keeps only its own port [V10]",
+    file: "machine/keyspace/port-exclusion.ts",
+    find: "endMs = Math.max(endMs, lock.delayUntilMs);",
+    replace: "endMs = 0;",
+    flags: ["--tenant", "--faults=crash"],
+  },
+  {
+    title: "WATCH misses a vote that came and went [W3]",
+    file: "machine/watch/missing-keys.ts",
+    find: "if (this.#otherLogOf(db) === 0 && !isHelperName(key))",
+    replace: "if (db < 0)",
+    flags: ["--tenant", "--faults=crash"],
+  },
+  {
     title: "a release cannot use the reserve",
     file: "machine/keyspace/net-effect.ts",
     find: "return holds > 0 ? 0 : bytes;",

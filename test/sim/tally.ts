@@ -180,6 +180,7 @@ const KINDS = [
   "holders refused",
   "writes in a delay",
   "hashes held elsewhere",
+  "delays on other ports",
   ...OF_RESENDS,
   ...OF_PACING,
   ...OF_SLICES,

@@ -1,4 +1,10 @@
 /** A reference model of WATCH for missing keys. As in Redis, each creation of a key marks the watches on it. */
+import { isRedlockDatabase } from "../../src/machine/namespace.ts";
+
+function noticeEachOther(one: number, other: number): boolean {
+  return one === other || (Math.min(one, other) === 0 && isRedlockDatabase(Math.max(one, other)));
+}
+
 export interface TwinWatch {
   readonly db: number;
   readonly key: string;
@@ -20,7 +26,7 @@ export class WatchesTwin {
   visited(key: string, db = 0): void {
     for (const watch of this.open) {
       watch.deletions += 1;
-      if (watch.key === key && watch.db === db) watch.hasExisted = true;
+      if (watch.key === key && noticeEachOther(watch.db, db)) watch.hasExisted = true;
     }
   }
 }

@@ -4,6 +4,7 @@ import { STATE_DATABASES } from "../../base/limits.ts";
 import { NO_TOKEN_EPOCH } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { lockOf } from "../locks/lock-facts.ts";
+import { isRedlockDatabase } from "../namespace.ts";
 
 /**
  * Returns the longest lease of any lock, including its DELAY. A BIND lock without a TTL counts as `boundMs`. It visits
@@ -25,7 +26,7 @@ export function longestLease(keyspace: Keyspace, boundMs: Millis): Millis {
       if (deadlineMs === 0 && !isBound) return true;
       const delayMs = holders.reduce(
         (longest, holder) => Math.max(longest, holder?.delayMs ?? 0),
-        lock?.options.delayMs ?? 0,
+        lock?.options.delayMs || (isRedlockDatabase(db) ? keyspace.locks.mainDelayOf(item.key) : 0),
       );
       const leaseMs = deadlineMs === 0 ? boundMs : deadlineMs - writtenMs;
       longestMs = Math.max(longestMs, leaseMs + delayMs);

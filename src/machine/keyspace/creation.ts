@@ -7,7 +7,7 @@ import { HELD_ELSEWHERE, IN_DELAY } from "../error-replies.ts";
 import { FEATURES } from "../feature-level.ts";
 import type { Item } from "./item.ts";
 import type { Keyspace } from "./keyspace.ts";
-import { isPortKeyRefused } from "./port-exclusion.ts";
+import { delayElsewhere, isPortKeyRefused } from "./port-exclusion.ts";
 
 type Name = Pick<Item, "db" | "key">;
 
@@ -21,9 +21,10 @@ export function creationRefusal(keyspace: Keyspace, name: Name, how: Creation): 
   return delayEndOf(keyspace, name) === null ? null : IN_DELAY; // [L8]
 }
 
-/** Returns the end of the DELAY of a missing key, or null if it has none. */
-export function delayEndOf({ locks, level }: Keyspace, { db, key }: Name): number | null {
-  const lock = locks.findAbsent(db, key);
+/** Returns the end of the DELAY of a missing key, on any port, or null if it has none. */
+export function delayEndOf(keyspace: Keyspace, name: Name): number | null {
+  const { locks, level } = keyspace;
+  const lock = locks.findAbsent(name.db, name.key);
   const isDelayed = lock !== null && level >= FEATURES.strictDelay && locks.isDelayed(lock);
-  return isDelayed ? lock.delayUntilMs : null;
+  return isDelayed ? lock.delayUntilMs : delayElsewhere(keyspace, name);
 }

@@ -31,6 +31,7 @@ export interface KeyspacePort {
   readonly undo: { readonly journal: UndoJournal | null };
   database(db: number): Database;
   isHeldElsewhere(db: number, key: string): boolean;
+  delayEnded(name: Pick<Item, "db" | "key">): void;
   /** Changes the value and deadline of an item, and keeps its token. */
   rewrite(item: Item, value: string, deadlineMs: Millis): void;
   /** Deletes an item and ends all its holds. */

@@ -20,6 +20,8 @@ import { PerDatabase } from "../keyspace/per-database.ts";
 import { promoteSuccessor, successorOf } from "../old-data/provisional-holds.ts";
 import type { RowLedger } from "../checkpoint/row-ledger.ts";
 import { NOT_STORED } from "../checkpoint/row-ledger.ts";
+import { FEATURES } from "../feature-level.ts";
+import { isRedlockDatabase } from "../namespace.ts";
 import { findPlace, isFirst, isVacant } from "./polling/find-place.ts";
 import { HolderTable } from "./holder-table.ts";
 import {
@@ -136,6 +138,7 @@ export class LockTable {
   takeTouched(index: number): Lock | null {
     const lock = this.#touched[index];
     if (lock === undefined) return null;
+    if (lock.delayUntilMs !== 0 && !this.isDelayed(lock)) this.#endDelay(lock);
     lock.touched = false;
     return lock;
   }
@@ -452,11 +455,31 @@ export class LockTable {
   /** Starts the DELAY after an expired lease or a lost session [L8]. */
   #startDelay(lock: Lock, holder: Holder | null, ending: Ending): void {
     if (ending !== "expired" && ending !== "lost") return;
-    const own = holder?.delayMs ?? 0;
-    const delayMs = own === 0 ? lock.options.delayMs : own;
-    if (delayMs === 0) return;
+    let delayMs = holder?.delayMs || lock.options.delayMs;
+    if (holder !== null && isRedlockDatabase(lock.db)) delayMs ||= this.mainDelayOf(lock.key);
+    if (delayMs !== 0) this.#delay(lock, delayMs);
+  }
+
+  /** Call this when a lock of Redlock votes expires. Its DELAY is that of database 0, and is stored there [V10]. */
+  votesExpired(key: string): void {
+    const delayMs = this.mainDelayOf(key);
+    if (delayMs !== 0) this.#delay(this.lockFor(0, key), delayMs);
+  }
+
+  /** Returns the DELAY option of database 0 that applies to the name's locks on the Redlock ports. */
+  mainDelayOf(key: string): Millis {
+    return this.#host.level < FEATURES.portDelays ? 0 : (this.find(0, key)?.options.delayMs ?? 0);
+  }
+
+  #delay(lock: Lock, delayMs: Millis): void {
     this.change(lock);
     lock.delayUntilMs = Math.max(lock.delayUntilMs, this.#host.nowMs + delayMs);
+  }
+
+  #endDelay(lock: Lock): void {
+    lock.delayUntilMs = 0;
+    lock.changed = true;
+    this.#host.delayEnded(lock);
   }
 
   #link(lock: Lock, item: Item): void {
@@ -513,7 +536,7 @@ export class LockTable {
     for (const lock of locks) {
       if (lock.delayUntilMs === 0) continue;
       this.change(lock);
-      lock.delayUntilMs = 0;
+      this.#endDelay(lock);
     }
   }
 
@@ -599,7 +622,7 @@ export class LockTable {
 
   /** Clears the lock's delay and the record of its last break, if they have expired. */
   deadlinePassed(lock: Lock): void {
-    if (lock.delayUntilMs !== 0 && !this.isDelayed(lock)) lock.delayUntilMs = 0;
+    if (lock.delayUntilMs !== 0 && !this.isDelayed(lock)) this.#endDelay(lock);
     const { lastBreak } = lock;
     if (lastBreak !== null && this.ledger.isPast(lastBreak.atMs + LOCK_BREAK_KEPT_MS)) {
       lock.lastBreak = null;

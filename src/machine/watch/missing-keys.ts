@@ -6,6 +6,9 @@
  *      aborts whenever the answer is not known.
  * [W2] A version survives one move of its slot, unless the source has deleted a key of the moved slots since the WATCH.
  *      EXEC itself moves slots to join its keys, so an idle cluster would otherwise abort transactions.
+ * [W3] From the feature `portDelays` on, database 0 and the Redlock ports notice each other's keys, because they share
+ *      their names. The log of `REDLOCK_LOCKS_DATABASE` lists the deletions of all ports, and a version also has the
+ *      end of the other side's log. The ports do not notice each other, because one client writes to all of them.
  */
 import type { KeySlot, KeySlots } from "../../base/slots/key-slots.ts";
 import { databasesOf } from "../../base/slots/key-slots.ts";
@@ -14,9 +17,11 @@ import type { Documents } from "../checkpoint/documents.ts";
 import { FEATURES } from "../feature-level.ts";
 import type { Database } from "../keyspace/database.ts";
 import type { Item } from "../keyspace/item.ts";
+import { keysOnPorts } from "../keyspace/port-exclusion.ts";
 import type { UndoRecord } from "../keyspace/undo-journal.ts";
+import { isHelperName } from "../locks/libraries/library-keys.ts";
 import type { Ownership } from "../moves/ownership.ts";
-import { isRecordDatabase } from "../namespace.ts";
+import { isRecordDatabase, isRedlockDatabase } from "../namespace.ts";
 import type { WatchedKey } from "../operation.ts";
 import { markOfKey, slotOfMark } from "../receipts/key-marks.ts";
 import type { RowLedger } from "../checkpoint/row-ledger.ts";
@@ -32,7 +37,15 @@ interface Host {
   databaseIfInUse(db: number): Database | null;
 }
 
-const VERSION = /^-(\d{1,16})\.(\d{1,16})\.(\d{1,16})$/;
+const VERSION = /^-(\d{1,16})\.(\d{1,16})\.(\d{1,16})(?:\.([1-9]\d{0,15}))?$/;
+
+interface Version {
+  readonly group: number;
+  readonly row: number;
+  /** The end of the database's log, and of the other side's [W3]. */
+  readonly position: number;
+  readonly otherPosition: number;
+}
 
 /** For a larger transfer, any arrival counts as one of its slots. */
 const TRACED_SLOTS_MAX = 16;
@@ -57,7 +70,17 @@ export class MissingKeys {
   /** Returns the present version of every missing key of the database. */
   versionIn(db: number): string {
     if (!this.isOn) return "";
-    return `-${this.#host.ownership.group}.${this.#rows.next}.${this.deletions.endOf(db)}`;
+    const own = `-${this.#host.ownership.group}.${this.#rows.next}.${this.deletions.endOf(db)}`;
+    const other = this.#otherLogOf(db);
+    const otherPosition = other === null ? 0 : this.deletions.endOf(other);
+    return otherPosition === 0 ? own : `${own}.${otherPosition}`;
+  }
+
+  /** Returns the database whose log has the deletions on the other side [W3], or null if there is none. */
+  #otherLogOf(db: number): number | null {
+    if (this.#host.level < FEATURES.portDelays) return null;
+    if (db === 0) return REDLOCK_LOCKS_DATABASE;
+    return isRedlockDatabase(db) ? 0 : null;
   }
 
   /** True if {@link mayHaveExisted} must judge this version. */
@@ -68,30 +91,54 @@ export class MissingKeys {
   /** True unless it is certain that none of the keys has existed since it had its version [W1]. */
   mayHaveExisted(watched: readonly WatchedKey[]): boolean {
     const byDatabase = new Map<number, Map<number, number>>();
-    for (const { db, key, version } of watched) {
-      // An overdue key counts too. A lookup would delete it, but the log gets that deletion only after the transaction.
-      if (this.#host.databaseIfInUse(db)?.get(key) !== undefined) return true;
+    const addSearch = (
+      db: number,
+      key: string,
+      version: Version,
+      sentPosition: number,
+    ): boolean => {
       const mark = markOfKey(db, key);
-      const position = this.#positionOf(version, db, slotOfMark(mark));
-      if (position === null) return true;
+      const position = this.#positionOf(version, sentPosition, db, slotOfMark(mark));
+      if (position === null) return false;
       const positions = byDatabase.get(db) ?? new Map<number, number>();
       positions.set(mark, Math.min(position, positions.get(mark) ?? Infinity));
       byDatabase.set(db, positions);
+      return true;
+    };
+    for (const { db, key, version: text } of watched) {
+      // An overdue key counts too. A lookup would delete it, but the log gets that deletion only after the transaction.
+      if (this.#host.databaseIfInUse(db)?.get(key) !== undefined) return true;
+      const version = this.#parse(text, db);
+      if (version === null || !addSearch(db, key, version, version.position)) return true;
+      const other = isHelperName(key) ? null : this.#otherLogOf(db);
+      if (other === null) continue;
+      const items =
+        db === 0 ? keysOnPorts(this.#host, key) : [this.#host.databaseIfInUse(0)?.get(key)];
+      if (items.some((item) => item !== undefined && item.row >= version.row)) return true;
+      if (!addSearch(other, key, version, version.otherPosition)) return true;
     }
     return [...byDatabase].some(([db, positions]) => this.deletions.mayInclude(db, positions));
   }
 
-  /** Returns the position from which this group's log has all deletions since the version, or null if there is none. */
-  #positionOf(version: string, db: number, slot: KeySlot): number | null {
+  /** Returns null for a version about which nothing is known. */
+  #parse(text: string, db: number): Version | null {
     const { ownership, tokenCounter } = this.#host;
-    // A version from below the feature level is certain only in a group that has never had a key.
-    if (version === "") return tokenCounter === 0 && !ownership.hasMoved ? 0 : null;
-    const match = VERSION.exec(version);
-    if (match === null) return null;
+    if (text === "") {
+      // A version from below the feature level is certain only in a group that has never had a key.
+      if (tokenCounter !== 0 || ownership.hasMoved) return null;
+      return { group: ownership.group, row: Infinity, position: 0, otherPosition: 0 };
+    }
+    const match = VERSION.exec(text);
+    if (match === null || (match[4] !== undefined && this.#otherLogOf(db) === null)) return null;
     const [group, row, position] = match.slice(1).map(Number) as [number, number, number];
     if (row > this.#rows.next) return null;
+    return { group, row, position, otherPosition: Number(match[4] ?? 0) };
+  }
+
+  /** Returns the position from which this group's log has all deletions since the version, or null if there is none. */
+  #positionOf({ group, row }: Version, position: number, db: number, slot: KeySlot): number | null {
     const arrival = this.arrivals.latestOf(slot);
-    if (group === ownership.group && row > (arrival?.row ?? this.arrivals.forgottenRow))
+    if (group === this.#host.ownership.group && row > (arrival?.row ?? this.arrivals.forgottenRow))
       return position;
     if (arrival?.source?.group !== group) return null;
     const { arrivedRow, quietFrom } = arrival.source;
@@ -100,13 +147,19 @@ export class MissingKeys {
 
   /** Call this for a deletion outside an undo journal. */
   deleted({ db, key }: Pick<Item, "db" | "key">): void {
-    if (this.#records(db)) this.deletions.add(db, markOfKey(db, key));
+    if (!this.#records(db)) return;
+    this.deletions.add(db, markOfKey(db, key));
+    if (this.#otherLogOf(db) === 0 && !isHelperName(key))
+      this.deletions.add(REDLOCK_LOCKS_DATABASE, markOfKey(REDLOCK_LOCKS_DATABASE, key));
   }
 
   /** Call this for a flush outside an undo journal, with the database's former contents. */
   flushed(db: number, { size, rows }: Database): void {
     if (!this.#records(db)) return;
-    if (size > FLUSH_DELETIONS_MAX) return this.deletions.addUnknown(db);
+    if (size > FLUSH_DELETIONS_MAX) {
+      if (this.#otherLogOf(db) === 0) this.deletions.addUnknown(REDLOCK_LOCKS_DATABASE);
+      return this.deletions.addUnknown(db);
+    }
     rows.visitAfter(0, (item) => {
       this.deleted(item);
       return true;

@@ -10,6 +10,7 @@ import { QUEUED } from "../../../src/machine/replies/results.ts";
 import { redlockDatabase } from "../../../src/server/server.ts";
 import { newEngine, shaOf } from "../script/script-fixture.ts";
 import { suite } from "../../support/suite.ts";
+import { PortDelaysTwin } from "../../twin/port-delays.twin.ts";
 import { commandOf, CommandRig } from "../locks/command-rig.ts";
 import { askingAll, field, permits, SHARED, WAIT, withOptions } from "../locks/lock-rig.ts";
 import { Disk } from "../machine-fixture.ts";
@@ -68,6 +69,31 @@ class Ports extends CommandRig {
     assert.is(disk.restore(this.options).digest(), this.machine.digest());
   }
 }
+
+const DELAY_MS = 500;
+
+const engine = await newEngine();
+
+/** Each takes the lock `k` for a lease, which a DELAY follows. */
+const DELAYED_HOLDS: Record<string, (rig: Ports) => unknown> = {
+  "a lock on the main port": (rig) =>
+    rig.ask(MAIN, "alice", { ttlMs: LEASE_MS, delayMs: DELAY_MS }),
+  "a lock on a Redlock port": (rig) => rig.ask(1, "alice", { ttlMs: LEASE_MS, delayMs: DELAY_MS }),
+  "a reader on a Redlock port": (rig) =>
+    rig.ask(1, "alice", { ...SHARED, ttlMs: LEASE_MS, delayMs: DELAY_MS }),
+  "a Redlock port's option": (rig) => [
+    rig.at([1], `lock.setoptions k delay ${DELAY_MS}`),
+    rig.vote("alice", 1),
+  ],
+  "the main port's option for votes": (rig) => [
+    rig.at([MAIN], `lock.setoptions k delay ${DELAY_MS}`),
+    rig.vote("alice", 1, 2, 3),
+  ],
+  "the main port's option for a Redlock port's lock": (rig) => [
+    rig.at([MAIN], `lock.setoptions k delay ${DELAY_MS}`),
+    rig.ask(1, "alice", { ttlMs: LEASE_MS }),
+  ],
+};
 
 interface Client {
   readonly owner: string;
@@ -291,6 +317,90 @@ suite("machine/port-exclusion", (test) => {
     rig.unlock("alice", 1, 2);
     assert.equal(rig.after(LEASE_MS + 1).vote("alice", 1), [null]);
     assert.equal(rig.after(500).vote("alice", 1), [OK]);
+  });
+
+  for (const [name, take] of Object.entries(DELAYED_HOLDS)) {
+    test(`the DELAY of ${name} keeps the name on every port [V10]`, () => {
+      const [rig, other] = [new Ports(0, { scripts: engine }), new Ports(1, { scripts: engine })];
+      take(rig);
+      rig.after(LEASE_MS + 1).move(other);
+      const disk = new Disk();
+      disk.write(other.machine);
+      Object.assign(other, { machine: disk.restore(other.options) });
+
+      for (const port of [MAIN, 1, 2, 4]) {
+        assert.equal([other.vote("bob", port), other.ask(port, "bob")], [[null], null]);
+        assert.is(other.script(port, ACQUIRE, ["k"], "bob", "1000"), 0);
+        assert.ok(Number(other.script(port, REDISSON, ["k"], "1000", "bob")) > 0);
+        assert.ok(isError(other.at([port], "hset k bob 1")[0] ?? null));
+      }
+      assert.equal(other.after(DELAY_MS).vote("bob", MAIN), [OK]);
+    });
+
+    test(`the end of the DELAY of ${name} grants the lock to a waiter on any port [L1]`, () => {
+      for (const port of [MAIN, 1, 4]) {
+        for (const isFlushed of [false, true]) {
+          const rig = new Ports(0);
+          take(rig);
+          assert.is(rig.ask(port, "bob", WAIT), QUEUED);
+          const owner = (): Reply => rig.read(commandOf("get k", dbOf(port)));
+
+          const db = rig.after(LEASE_MS + 1).info("k", "delay-ms") === DELAY_MS ? 0 : dbOf(1);
+          rig.after(DELAY_MS);
+          assert.is(owner(), null);
+          if (isFlushed) rig.apply({ kind: "flush", db });
+          else rig.after(1);
+          assert.is(owner(), "bob");
+        }
+      }
+    });
+  }
+
+  test("below the feature level, a DELAY on a Redlock port keeps only that port", () => {
+    const rig = new Ports(0, { level: FEATURES.portDelays - 1 });
+    rig.ask(1, "alice", { ttlMs: LEASE_MS, delayMs: DELAY_MS });
+
+    assert.equal(rig.after(LEASE_MS + 1).vote("bob", 1, MAIN), [null, OK]);
+  });
+
+  test("a holder keeps renewing its votes while one port is in a DELAY, and a release starts none", () => {
+    const rig = new Ports(0);
+    rig.at([MAIN], `lock.setoptions k delay ${DELAY_MS}`);
+    rig.vote("alice", 1, 2, 3);
+    rig.unlock("alice", 1, 2, 3);
+    rig.at([1], `lock.setoptions k delay ${DELAY_MS}`);
+    assert.equal(rig.vote("bob", 1, 2, 3), [OK, OK, OK]);
+    const renewal = `set k bob ifeq bob px ${LEASE_MS}`;
+    rig.after(LEASE_MS - 100).at([2, 3], renewal);
+
+    assert.equal(rig.after(200).at([1, 2, 3], renewal), [null, OK, OK]);
+    assert.is(rig.owner, "bob");
+  });
+
+  test("[property] all ports together grant a lock with a DELAY like the reference model [V10]", () => {
+    const outcomes = { granted: 0, refused: 0 };
+    for (let seed = 1; seed <= 20; seed += 1) {
+      const random = new Prng(seed);
+      const [rig, twin] = [new Ports(0), new PortDelaysTwin()];
+      const optionMs = random.pick([0, 5]);
+      rig.apply(withOptions("k", { delayMs: optionMs }));
+      for (let step = 0; step < 150; step += 1) {
+        const [owner, port] = [`owner${step}`, random.below(4)];
+        const ownMs = random.pick([0, 0, 3]);
+        const isVote = ownMs === 0 && random.chance(1, 2);
+        const line = isVote ? `set k ${owner} nx px 4` : `lock.acquire k ${owner} 4 delay ${ownMs}`;
+        const isGranted = rig.at([port], line)[0] !== null;
+        const expected = twin.acquire(rig.nowMs, owner, 4, ownMs || optionMs);
+        assert.is(isGranted, expected, `seed ${seed}, step ${step}`);
+        outcomes[isGranted ? "granted" : "refused"] += 1;
+        if (!isGranted || random.chance(2, 3)) continue;
+        rig.unlock(owner, port);
+        twin.release(rig.nowMs, owner);
+      }
+      rig.assertRestorable();
+    }
+
+    assert.ok(Math.min(...Object.values(outcomes)) > 300, JSON.stringify(outcomes));
   });
 
   for (const ports of [[1], [1, 2], [1, 2, 3], [1, 2, 3, 4, 5]]) {

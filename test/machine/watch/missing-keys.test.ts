@@ -20,6 +20,7 @@ import { Disk, lock, many, set } from "../machine-fixture.ts";
 
 const scripts = await newEngine();
 
+const [PORT, SECOND_PORT] = [DATABASES, DATABASES + 1];
 const BEFORE = FEATURES.missingKeyVersions - 1;
 const UNLOCK = `if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call("del", KEYS[1]) else return 0 end`;
 
@@ -42,11 +43,16 @@ class Watching extends CommandRig {
   commits(...watched: WatchedKey[]): boolean {
     const key = watched[0]?.key ?? "";
     const read = this.read({ kind: "transaction", watched, operations: [] });
-    const operations = [commandOf(`persist ${key}`)];
+    const operations = [commandOf(`delex ${key} ifeq nobody`)];
     const reply = this.apply({ kind: "transaction", watched, operations });
     assert.is(read === NIL_ARRAY, reply === NIL_ARRAY);
     assert.ok(reply === NIL_ARRAY || Array.isArray(reply));
     return reply !== NIL_ARRAY;
+  }
+
+  in(db: number, ...lines: string[]): this {
+    for (const line of lines) this.apply(commandOf(line, db));
+    return this;
   }
 
   /** Takes and releases `count` locks. */
@@ -106,6 +112,63 @@ suite("machine/missing-keys", (test) => {
       }
     });
   }
+
+  for (const [watcher, writer] of [
+    [0, PORT],
+    [PORT, 0],
+  ] as const) {
+    test(`a watch in database ${watcher} notices a key of its name in database ${writer} [W3]`, () => {
+      const take = "set k v nx px 1000";
+      const changes: ((rig: Watching) => unknown)[] = [
+        (rig) => rig.in(writer, take),
+        (rig) => rig.in(writer, take, "del k"),
+        (rig) => rig.in(writer, take).after(1_001),
+        (rig) => rig.in(writer, "hset k me 1", "del k"),
+        (rig) => rig.in(writer, "lock.acquire k me 1000", "lock.break k"),
+        (rig) => rig.in(writer, take).apply({ kind: "flush", db: writer }),
+        (rig) => {
+          for (let at = 0; at < FLUSH_DELETIONS_MAX; at += 1) rig.in(writer, `set a${at} v`);
+          rig.in(writer, take).apply({ kind: "flush", db: writer });
+        },
+      ];
+      for (const level of [FEATURES.portDelays - 1, FEATURES.portDelays]) {
+        for (const change of changes) {
+          const rig = new Watching(0, { level }).in(writer, take, "del k");
+          const early = rig.watch("k", watcher);
+          assert.ok(rig.commits(early));
+          change(rig);
+
+          assert.is(rig.restart().commits(early), level < FEATURES.portDelays, String(change));
+          assert.ok(rig.commits(rig.watch("k", watcher)));
+        }
+      }
+    });
+
+    test(`a watch in database ${watcher} notices a key in database ${writer} that has moved [W3]`, () => {
+      const [from, to] = [new Watching(0), new Watching(1)];
+      const watched = from.watch("k", watcher);
+      from.in(writer, "set k v nx px 1000").move(to, slotOf("k"));
+
+      assert.not.ok(to.commits(watched));
+    });
+  }
+
+  test("a watch on a Redlock port ignores the votes on the other ports [W3]", () => {
+    const rig = new Watching(0);
+    const watched = rig.watch("k", PORT);
+    rig.in(SECOND_PORT, "set k v nx px 1000", "del k", "set k v nx px 1000");
+
+    assert.ok(rig.commits(watched));
+  });
+
+  test("a watch from before the ports were covered still commits after the rise [W3]", () => {
+    const rig = new Watching(0, { level: FEATURES.portDelays - 1 }).in(0, "set k v", "del k");
+    const watched = rig.watch("k");
+    Object.assign(rig, { level: FEATURE_LEVEL }).after(1);
+
+    assert.ok(rig.commits(watched));
+    assert.not.ok(rig.in(PORT, "set k v nx px 1000", "del k").commits(watched));
+  });
 
   test("a key that expires in the entry of EXEC aborts it [W1]", () => {
     const rig = new Watching(0, { limits: { expiredPerEntryMax: 0 } });
@@ -294,11 +357,12 @@ suite("machine/missing-keys", (test) => {
         const key = random.pick(keys);
         const [owner, other] = [ownerOf(key), random.pick(groups)];
         const action = random.pick(["watch", "watch", "exec", "exec", "visit", "move", "restart"]);
-        if (action === "watch") twin.watch(key, owner.watch(key).version);
+        const db = random.pick([0, 0, PORT, SECOND_PORT]);
+        if (action === "watch") twin.watch(key, owner.watch(key, db).version, db);
         else if (action === "restart") other.restart();
         else if (action === "visit") {
-          owner.run(`set ${key} v`, `del ${key}`);
-          twin.visited(key);
+          owner.in(db, `set ${key} v px 1000`, `del ${key}`);
+          twin.visited(key, db);
         } else if (action === "move" && other !== owner) {
           owner.move(other, random.chance(1, 4) ? KeySlots.ALL : slotOf(key));
           for (const watch of twin.open) moved.add(watch);

@@ -1,6 +1,6 @@
 /**
  * Runs short trials, each on a new key, and checks their replies: WATCH on a key that comes and goes, a hash lock in a
- * full tenant, a write during a DELAY, and a hash on a Redlock port against the main port.
+ * full tenant, a write during a DELAY, and a hash, a DELAY or a WATCH on a Redlock port against the main port.
  */
 import { DATABASES, FIRST_TENANT_DATABASE } from "../../../src/base/limits.ts";
 import type { Prng } from "../../../src/base/prng.ts";
@@ -38,14 +38,23 @@ function transactionOf(
   return { kind: "transaction", watched, operations: lines.map((line) => operationOf(db, line)) };
 }
 
+/** Returns commands that use so many row IDs that the next deletion renumbers the newest chunk of the deletion log. */
+function agingLines(key: string): string[] {
+  const keys = Array.from({ length: 260 }, (_, at) => `{${key}}${at}`);
+  return [`mset ${keys.join(" x ")} x`, `del ${keys.join(" ")}`];
+}
+
 export class TrialClient {
   readonly #world: FaultyWorld;
   readonly #random: Prng;
   readonly #ask: Send;
   readonly #created = new Set<number>();
   #keys = 0;
-  /** When a group was last seen below the feature level of the checked rules. */
-  #lowAtMs = 0;
+  /** By feature level of the checked rules, when a group was last seen below it. */
+  readonly #lowAtMs = new Map<number, number>([
+    [FEATURES.missingKeyVersions, 0],
+    [FEATURES.portDelays, 0],
+  ]);
 
   constructor(world: FaultyWorld, random: Prng, send: Send) {
     this.#world = world;
@@ -58,11 +67,15 @@ export class TrialClient {
     if (!this.#created.has(ROOMY)) return this.#create(ROOMY, "");
     if (!this.#created.has(FULL)) return this.#create(FULL, ` bytes ${FULL_BYTES}`);
     const key = `trial:${(this.#keys += 1)}`;
-    const trial = this.#random.below(4);
-    if (trial === 0) this.#watch(key);
+    const trial = this.#random.below(6);
+    const ports = [0, DATABASES + this.#random.below(3)] as const;
+    const [one, other] = this.#random.chance(1, 2) ? ports : [ports[1], ports[0]];
+    if (trial === 0) this.#watch(key, ROOMY, ROOMY);
     else if (trial === 1) this.#takeWhenFull(key);
     else if (trial === 2) this.#writeInDelay(key);
-    else this.#takeOnBothPorts(key);
+    else if (trial === 3) this.#takeOnBothPorts(key);
+    else if (trial === 4) this.#watch(key, one, other);
+    else this.#takeInOtherDelay(key, one, other);
   }
 
   #create(db: number, limits: string): void {
@@ -74,8 +87,8 @@ export class TrialClient {
     });
   }
 
-  #watch(key: string): void {
-    const db = ROOMY;
+  #watch(key: string, db: number, visitedDb: number): void {
+    const level = db === visitedDb ? FEATURES.missingKeyVersions : FEATURES.portDelays;
     const startMs = this.#world.events.nowMs;
     const watch = { kind: "command", db, args: ["watch", key], keys: [key], write: false } as const;
     this.#send(watch, (versions) => {
@@ -90,12 +103,13 @@ export class TrialClient {
       }
       const expires = this.#random.chance(1, 2);
       const visit = expires ? [`set ${key} x px 1`] : [`set ${key} x`, `del ${key}`];
-      this.#send(transactionOf(db, visit), (visited) => {
+      if (this.#random.chance(1, 8)) visit.push(...agingLines(key));
+      this.#send(transactionOf(visitedDb, visit), (visited) => {
         if (!Array.isArray(visited)) return;
         this.#later(this.#random.below(LEASE_MS), exec, (reply) => {
           if (reply === NIL_ARRAY) this.#world.tally.add("missing keys changed");
           if (Array.isArray(reply))
-            this.#fail("WATCH notices a key that came and went", key, startMs);
+            this.#fail("WATCH notices a key that came and went", key, startMs, level);
         });
       });
     });
@@ -143,6 +157,21 @@ export class TrialClient {
     }
   }
 
+  #takeInOtherDelay(key: string, delayedDb: number, db: number): void {
+    const startMs = this.#world.events.nowMs;
+    const first = transactionOf(delayedDb, [`lock.acquire ${key} first 1 delay ${LEASE_MS}`]);
+    const take = this.#random.pick([`lock.acquire ${key} second 1`, `set ${key} second nx px 1`]);
+    this.#send(first, (taken) => {
+      if (!Array.isArray(taken) || !Array.isArray(taken[0])) return;
+      this.#later(5, transactionOf(db, [take]), (reply) => {
+        if (!Array.isArray(reply) || isError(reply[0])) return;
+        if (reply[0] === null) this.#world.tally.add("delays on other ports");
+        else if (this.#isWithinLease(startMs))
+          this.#fail("a DELAY keeps its name on all ports", key, startMs, FEATURES.portDelays);
+      });
+    });
+  }
+
   /** Half of a lease leaves room for any drift of the clocks. */
   #isWithinLease(startMs: number): boolean {
     return this.#world.events.nowMs < startMs + LEASE_MS / 2;
@@ -150,14 +179,21 @@ export class TrialClient {
 
   #checkLevel(): void {
     const groups = this.#world.nodes.flatMap(({ up, core }) => (up && core?.replica.groups) || []);
-    if (groups.some(({ machine }) => machine.level < FEATURES.missingKeyVersions))
-      this.#lowAtMs = this.#world.events.nowMs;
+    for (const level of this.#lowAtMs.keys()) {
+      if (groups.some(({ machine }) => machine.level < level))
+        this.#lowAtMs.set(level, this.#world.events.nowMs);
+    }
   }
 
   // Allowed by upgrading.md: "Until the level rises, the cluster lacks the features and corrections"
-  #fail(rule: string, key: string, startMs: number): void {
+  #fail(
+    rule: string,
+    key: string,
+    startMs: number,
+    level: number = FEATURES.missingKeyVersions,
+  ): void {
     this.#checkLevel();
-    if (startMs > this.#lowAtMs) throw new Violation(rule, key);
+    if (startMs > (this.#lowAtMs.get(level) ?? 0)) throw new Violation(rule, key);
   }
 
   #later(delayMs: number, operation: Operation, resolve: (reply: Reply) => void): void {
