@@ -59,7 +59,7 @@ export class RequestedLeases {
           level: Math.max(machine.level, entry.level),
           wallMs: entry.wallMs,
           read: (operation) => machine.read(operation, entry),
-          write: (operation) => this.#visit(operation, entry),
+          write: (operation) => void this.#visit(operation, entry),
           spent: (steps) => {
             this.#stepsLeft -= steps;
           },

@@ -33,7 +33,9 @@ export interface HostedGroup {
   /** Estimates the time until `extensionDueMs`. */
   msUntilExtension(db: number, key: string, owners: readonly string[]): Millis | null;
   /** See `leaseExtension`. The key must exist. */
-  leaseExtension(db: number, key: string): Operation;
+  leaseExtension(db: number, key: string, mostMs: Millis): Operation | null;
+  /** See `leasesKeptBy`. A script must have its body. */
+  leasesKeptBy(operation: Operation): ReadonlyMap<string, Millis>;
   /** True if this node has won the election. It may still be applying the entries that it recovered. */
   readonly isLeader: boolean;
   /** True if this node is the leader and has applied the entries that it recovered. */

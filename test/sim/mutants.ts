@@ -2283,6 +2283,13 @@ export const MUTANTS: readonly Mutant[] = [
     scenario: { file: "server/admission/look-ahead.test.ts", title: "keeps its lock and token" },
   },
   {
+    title: "a command that only names a key and its value extends the key",
+    file: "server/admission/look-ahead.ts",
+    find: "const leaseMs = leases.get(key);",
+    replace: "const leaseMs = leases.get(key) ?? Infinity;",
+    scenario: { file: "server/admission/look-ahead.test.ts", title: "only compares, consumes" },
+  },
+  {
     title: "a late extension lengthens the next holder's lease",
     file: "machine/locks/lease-extension.ts",
     find: "watched: [{ db, key, version: versionOfItem(item) }],",

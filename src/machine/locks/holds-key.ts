@@ -29,7 +29,7 @@ export function isHolder(item: Item, name: string): boolean {
   return owners.some((owner) => content.holds?.has(owner) === true);
 }
 
-export function isToken({ length }: string): boolean {
+function isToken({ length }: string): boolean {
   return length >= TOKEN_LENGTH.least && length <= TOKEN_LENGTH.most;
 }
 

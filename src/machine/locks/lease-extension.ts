@@ -22,10 +22,14 @@ export function extensionDueMs(item: Item, owners: readonly string[]): Millis | 
   return owners.some((owner) => isHolder(item, owner)) ? item.deadlineMs - lengthMs / 2 : null;
 }
 
-/** The write has no effect if the key has changed, so it may come from a stale replica, late or twice. */
-export function leaseExtension(item: Item): Operation {
+/**
+ * Returns a write that sets a lease of at most `mostMs`, or null if that would gain nothing. The write has no effect if
+ * the key has changed, so it may come from a stale replica, late or twice.
+ */
+export function leaseExtension(item: Item, nowMs: Millis, mostMs: Millis): Operation | null {
   const { db, key } = item;
-  const expireMs = lengthOf(item);
+  const expireMs = Math.min(lengthOf(item), Math.floor(mostMs));
+  if (expireMs < EXTENSION_MS.least || nowMs + expireMs <= item.deadlineMs) return null;
   return {
     kind: "transaction",
     watched: [{ db, key, version: versionOfItem(item) }],

@@ -3,14 +3,21 @@ import type { Reply } from "../../base/reply.ts";
 import { OK } from "../../base/reply.ts";
 import type { EvalOperation, Operation } from "../operation.ts";
 import { isWrite } from "../operations/table.ts";
-import type { MachineCommands, ScriptEngine, ScriptHost } from "./port.ts";
+import type {
+  MachineCommands,
+  ScriptEngine,
+  ScriptHost,
+  ScriptOutcome,
+  ScriptRun,
+} from "./port.ts";
 
 export interface PreviewHost {
   readonly level: number;
   readonly wallMs: number;
   read(operation: Operation): Reply;
-  write(operation: Operation): void;
-  spent(steps: number): void;
+  /** Returns the reply that the script receives. By default, the write seems to succeed. */
+  write(operation: Operation): Reply | undefined;
+  spent?(steps: number): void;
 }
 
 export class ScriptPreview {
@@ -22,8 +29,8 @@ export class ScriptPreview {
     this.#commands = commands;
   }
 
-  /** Every write seems to succeed, but later reads do not show it, so a real run may take another path. */
-  run(script: EvalOperation & { readonly body: string }, host: PreviewHost): void {
+  /** Later reads do not show a write, so a real run may take another path. */
+  run(script: EvalOperation & ScriptRun, host: PreviewHost): ScriptOutcome {
     const { level, wallMs } = host;
     let { db } = script;
     const call: ScriptHost["call"] = (args) => {
@@ -41,11 +48,12 @@ export class ScriptPreview {
         case "operation": {
           const { operation, finish = (reply) => reply } = command;
           if (!isWrite(operation)) return finish(host.read(operation));
-          host.write(operation);
+          const reply = host.write(operation);
+          if (reply !== undefined) return finish(reply);
           return operation.kind === "set" && operation.answer === "status" ? OK : 1;
         }
       }
     };
-    this.#engine.run(script, { call, spent: (steps) => host.spent(steps) });
+    return this.#engine.run(script, { call, spent: (steps) => host.spent?.(steps) });
   }
 }

@@ -1,11 +1,9 @@
 /** Classifies commands by whether they may renew or release a lock. No gate refuses those because of load. */
-import { present } from "../../base/assert.ts";
 import { isWord } from "../../commands/arguments.ts";
 import { mayBePermit } from "../../commands/data/list.ts";
 import type { Plan } from "../../commands/plan.ts";
 import type { Session } from "../../commands/session.ts";
-import { hasArity, lookup } from "../../commands/table.ts";
-import { isToken } from "../../machine/locks/holds-key.ts";
+import { lookup } from "../../commands/table.ts";
 import type { Operation } from "../../machine/operation.ts";
 import { operationKeys } from "../../machine/operations/table.ts";
 
@@ -79,38 +77,6 @@ export function claimsOf(plan: Plan, { lastCommand, watched, transaction }: Cont
     return [{ keys: operation.keys, owners: operation.args.slice(2) }];
   const mayRenew = operation.kind === "set" && operation.when !== "nx";
   return mayRenew ? [{ keys: [operation.key], owners: [operation.value] }] : [];
-}
-
-/** Returns the claim of a command that is not planned yet, if it may renew or release a lock whose owner it names. */
-export function ownerClaimOf(
-  args: readonly string[],
-  { access }: Pick<Session, "access">,
-): Claim | null {
-  const spec = lookup(args)?.spec;
-  if (spec === undefined || !hasArity(spec, args.length)) return null;
-  const isScript = spec.name === "eval" || spec.name === "evalsha";
-  if (isScript && !NUMBER.test(args[2] ?? "")) return null;
-  const claim = isScript
-    ? queuedClaim(args)
-    : { keys: args.slice(1, 2), owners: ownerOf(spec.name, args) };
-  // A constant such as "locked" would also match the attempts of rivals.
-  const owners = claim.owners.slice(0, NAMES_MAX).filter((name) => !isScript || isToken(name));
-  if (owners.length === 0 || access?.denial(spec, args)) return null;
-  const keys = claim.keys.slice(0, NAMES_MAX);
-  if (!isScript || access === null) return { keys, owners };
-  // The permission to run a script does not include that of its commands.
-  const { spec: pexpire } = present(lookup(["pexpire"]), "PEXPIRE is a command");
-  return { keys: keys.filter((key) => !access.denial(pexpire, ["pexpire", key, "1"])), owners };
-}
-
-function ownerOf(name: string, args: readonly string[]): readonly string[] {
-  // An extension shows that the owner relies on the lock, so a withdrawal would no longer release it.
-  if (name === "lock.release" && hasOption(args, "withdraw")) return [];
-  if (name === "lock.renew" || name === "lock.release" || name === "delifeq")
-    return args.slice(2, 3);
-  if (name !== "delex" && (name !== "set" || hasOption(args, "keepttl"))) return [];
-  const at = args.findIndex((arg, index) => index >= 2 && isWord(arg, "ifeq"));
-  return at < 0 ? [] : args.slice(at + 1, at + 2);
 }
 
 /** True if the command may release something that has no owner, such as a permit, so that no lookup can rule it out. */

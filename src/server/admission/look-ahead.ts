@@ -2,14 +2,17 @@
  * Keeps a lease from ending while its holder's renewal or release waits in this node.
  *
  * A command cannot overtake its own pipeline. The node therefore reads waiting input ahead of its turn, and extends the
- * lease of each lock that a command names together with its owner, until that command starts.
+ * lease of each lock that a command is certain to renew or release, until that command starts.
  */
 import type { Millis } from "../../base/ids.ts";
 import type { NodeCore } from "../../core/node-core.ts";
 import type { HostedGroup } from "../../group/hosted-group.ts";
 import { tenantOf } from "../../machine/namespace.ts";
+import type { Operation } from "../../machine/operation.ts";
+import { batchItemsOf, batchOf } from "../../router/batch-scripts.ts";
 import type { Connection } from "../connections/connection.ts";
-import { ownerClaimOf } from "./classify.ts";
+import type { Setting } from "./waiting-command.ts";
+import { operationOf, ownerClaimOf, presentSetting, settingAfter } from "./waiting-command.ts";
 
 /** Input is read ahead once it has waited from one check to the next. Redlock renews only 500 ms before a lease ends. */
 const CHECK_MS: Millis = 50;
@@ -17,7 +20,7 @@ const CHECK_MS: Millis = 50;
 /** The part of the node's time that reading may take. It is small while other flows are active, because they wait for it. */
 const TIME_PART = { alone: 1 / 5, shared: 1 / 25 };
 
-/** A connection's turn ends after this many arguments and lookups. */
+/** A connection's turn ends after this many arguments and lookups, or after it has previewed a script. */
 const TURN_WORK = 512;
 
 /** A tenant's input is not read further while the node keeps this many of its claims. */
@@ -29,7 +32,7 @@ export const EXTRA_INPUT_BYTES = 8 * 1024 * 1024;
 /** The extensions that a tenant may have in flight. They bypass the fair queue. */
 export const EXTENSIONS_MAX = 256;
 
-type Node = Pick<NodeCore, "routes" | "router" | "group" | "scheduler" | "clock">;
+type Node = Pick<NodeCore, "routes" | "router" | "group" | "scripts" | "scheduler" | "clock">;
 
 interface Host {
   mayWrite(connection: Connection): boolean;
@@ -39,7 +42,9 @@ interface Host {
 
 /** A lock for which a command of its holder waits. */
 interface WaitingClaim {
-  readonly owners: readonly string[];
+  readonly owner: string;
+  /** When the lease would end if the command had run when it was read. No extension lasts longer. */
+  readonly untilMs: Millis;
   /** The input offset at which the command ends. */
   readonly through: number;
   /** When to look at the lease again. */
@@ -49,6 +54,9 @@ interface WaitingClaim {
 interface Watch {
   /** The input that the connection had received at the last check. */
   receivedBytes: number;
+  /** The input offset through which commands have been read ahead, and the setting of the next one. */
+  readThrough: number;
+  setting: Setting;
   /** By key. */
   readonly claims: Map<string, WaitingClaim>;
 }
@@ -71,7 +79,12 @@ export class LookAhead {
   /** Call this when a connection's commands begin to wait. */
   watch(connection: Connection): void {
     if (!this.#watched.has(connection))
-      this.#watched.set(connection, { receivedBytes: 0, claims: new Map() });
+      this.#watched.set(connection, {
+        receivedBytes: 0,
+        readThrough: 0,
+        setting: "present",
+        claims: new Map(),
+      });
     this.#schedule();
   }
 
@@ -101,6 +114,7 @@ export class LookAhead {
         continue;
       }
       input.stopPeeking();
+      watch.readThrough = 0;
       watch.claims.clear();
       if (waitingFrom === null) this.#watched.delete(connection);
     }
@@ -148,23 +162,58 @@ export class LookAhead {
   }
 
   /** Reads for one turn. Returns true if more input may be left. */
-  #read({ input, session }: Connection, { claims }: Watch): boolean {
-    const note = (args: readonly string[], through: number): number => {
-      const { keys = [], owners = [] } = ownerClaimOf(args, session) ?? {};
-      for (const key of keys) {
-        const dueAtMs = this.#dueAtMs(session.db, key, owners);
-        if (dueAtMs !== null && through > (claims.get(key)?.through ?? 0))
-          claims.set(key, { owners, through, dueAtMs });
-      }
-      return args.length + keys.length * owners.length;
-    };
-    if (input.delayedArgs !== null) note(input.delayedArgs, (input.waitingFrom ?? 0) + 1);
-    for (let work = 0; work < TURN_WORK;) {
-      const args = input.peek();
+  #read(connection: Connection, watch: Watch): boolean {
+    const { input, session } = connection;
+    const from = input.waitingFrom ?? 0;
+    let work = 0;
+    if (watch.readThrough <= from) {
+      watch.setting = settingAfter(input.postponedName, presentSetting(session), session);
+      if (input.delayedArgs !== null)
+        work += this.#note(connection, watch, input.delayedArgs, from + 1);
+    }
+    while (work < TURN_WORK) {
+      const args = watch.setting === "unknown" ? null : input.peek();
       if (args === null) return false;
-      work += note(args, input.peekedThrough);
+      work += this.#note(connection, watch, args, input.peekedThrough);
     }
     return true;
+  }
+
+  /** Records the claims of a command that ends at the offset `through`. Returns the work that this took. */
+  #note({ session }: Connection, watch: Watch, args: readonly string[], through: number): number {
+    const { db } = session;
+    watch.readThrough = through;
+    watch.setting = settingAfter(args[0] ?? "", watch.setting, session);
+    const claim = watch.setting === "present" ? ownerClaimOf(args) : null;
+    if (claim === null) return args.length;
+    const { keys, owners } = claim;
+    const work = args.length + keys.length * owners.length;
+    const held = keys.filter((key) => this.#dueAtMs(db, key, owners) !== null);
+    if (held.length === 0) return work;
+    const operation = operationOf(args, session, (sha) => this.#node.scripts.body(sha));
+    if (operation === null) return work;
+    const nowMs = this.#node.clock.monotonicMs();
+    const leases = this.#leasesKeptBy(operation, db, held);
+    for (const key of held) {
+      const leaseMs = leases.get(key);
+      const owner = owners.find((one) => this.#dueAtMs(db, key, [one]) !== null);
+      if (leaseMs !== undefined && owner !== undefined)
+        watch.claims.set(key, { owner, untilMs: nowMs + leaseMs, through, dueAtMs: nowMs });
+    }
+    return operation.kind === "eval" ? TURN_WORK : work;
+  }
+
+  /** Asks the replicas of `keys`. Of a batch of unrelated locks, each replica previews only its part of `keys`. */
+  #leasesKeptBy(operation: Operation, db: number, keys: readonly string[]): Map<string, Millis> {
+    const partFor = (replica: HostedGroup): Operation => {
+      if (operation.kind !== "eval") return operation;
+      const items = batchItemsOf(operation)?.filter(
+        ({ keys: [key = ""] }) => keys.includes(key) && this.#replicaOf(db, key) === replica,
+      );
+      return items === undefined ? operation : batchOf(operation, items);
+    };
+    const replicas = [...new Set(keys.flatMap((key) => this.#replicaOf(db, key) ?? []))];
+    return new Map(replicas.flatMap((replica) => [...replica.leasesKeptBy(partFor(replica))]));
   }
 
   #extend({ input, session: { db } }: Connection, { claims }: Watch): void {
@@ -175,13 +224,14 @@ export class LookAhead {
     for (const [key, claim] of claims) {
       if (claim.through <= startedThrough) claims.delete(key);
       else if (claim.dueAtMs <= nowMs && extending.size < EXTENSIONS_MAX && !extending.has(key)) {
-        claim.dueAtMs = this.#dueAtMs(db, key, claim.owners) ?? Infinity;
+        claim.dueAtMs = this.#dueAtMs(db, key, [claim.owner]) ?? Infinity;
         if (claim.dueAtMs === Infinity) claims.delete(key);
         const replica = claim.dueAtMs <= nowMs ? this.#replicaOf(db, key) : null;
-        if (replica === null) continue;
+        const extension = replica?.leaseExtension(db, key, claim.untilMs - nowMs) ?? null;
+        if (replica === null || extension === null) continue;
         extending.add(key);
         const resolve = (): void => void extending.delete(key);
-        this.#node.router.send(replica.id, replica.leaseExtension(db, key), "write", { resolve });
+        this.#node.router.send(replica.id, extension, "write", { resolve });
       }
     }
   }

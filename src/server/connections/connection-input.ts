@@ -140,6 +140,7 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
   extraBytes = 0;
   /** Reads the waiting input ahead of its turn. */
   #fork: RequestDecoder | null = null;
+  #commandName = "";
   #running = false;
   /** Null unless commands wait for the node. */
   #lag: InputLag | null = null;
@@ -227,6 +228,11 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     if (!isPaused || (this.pausedBy & PAUSE.blocked) !== 0) return null;
     if (this.#lifecycle.isClosed || this.#lifecycle.isEnding) return null;
     return this.#offset - (this.delayedArgs === null ? 0 : this.commandBytes);
+  }
+
+  /** The name of the decoded command that has not started, or an empty string. */
+  get postponedName(): string {
+    return (this.pausedBy & PAUSE.postponed) === 0 ? "" : this.#commandName;
   }
 
   /** Returns each buffered command once without running it, and null after the last. Call {@link stopPeeking} afterwards. */
@@ -501,6 +507,7 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
         break;
       }
       this.commandBytes = buffered - decoder.bufferedBytes;
+      this.#commandName = args[0] ?? "";
       this.#host.dispatch(args, this.#owner);
     }
     this.#running = false;

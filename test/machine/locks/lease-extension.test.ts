@@ -14,10 +14,10 @@ function stage(lines: string) {
     rig.nowMs += ms;
     rig.apply();
   };
-  const extension = (owner = "me") => {
+  const extension = (owner = "me", mostMs = Infinity) => {
     const { inspect, nowMs } = rig.machine;
     const dueMs = inspect.extensionDueMs(0, "k", [owner]) ?? Infinity;
-    return dueMs < nowMs ? inspect.leaseExtension(0, "k") : null;
+    return dueMs < nowMs ? inspect.leaseExtension(0, "k", nowMs, mostMs) : null;
   };
   return { rig, run, pass, extension };
 }
@@ -34,6 +34,14 @@ suite("machine/locks/lease-extension", (test) => {
       assert.is(run("pttl k"), EXTENSION_MS.most);
     });
   }
+
+  test("an extension lasts no longer than the renewal would, and never shortens a lease", () => {
+    const { rig, run, pass, extension } = stage("set k me nx px 10000");
+    pass(9_500);
+    assert.is(extension("me", 500), null);
+    rig.apply(present(extension("me", 800), "the lease ends soon"));
+    assert.is(run("pttl k"), 800);
+  });
 
   test("a key without a lease and a counter are never extended", () => {
     for (const lines of ["set k 1 nx", "incr k; pexpire k 1000"]) {

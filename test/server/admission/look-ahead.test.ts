@@ -5,8 +5,10 @@ import type { NodeId } from "../../../src/base/ids.ts";
 import { EXTENSION_MS } from "../../../src/machine/locks/lease-extension.ts";
 import { redlock } from "../../../src/machine/script/libraries/redlock.ts";
 import { EXTENSIONS_MAX, EXTRA_INPUT_BYTES } from "../../../src/server/admission/look-ahead.ts";
+import { HASHES } from "../../../src/server/hashes.ts";
 import { NODES, SimFleet } from "../../agent/sim-fleet.ts";
 import type { AppConnection, Command, Result } from "../../sim/agents/connection.ts";
+import { CALL } from "../../sim/script-engine.ts";
 import { suite } from "../../support/suite.ts";
 
 const ME = "0123456789abcdef0123456789abcdef";
@@ -34,11 +36,8 @@ const BACKLOGS = {
 /** A holder's command, and its reply if the lock is still held. */
 const UPKEEP: Readonly<Record<string, readonly [Command, Result]>> = {
   "redlock's renewal": [["EVAL", EXTEND, "1", "{a}", ME, String(LEASE_MS)], 1],
-  "redlock's release": [["EVAL", RELEASE, "1", "{a}", ME], 1],
   "LOCK.RELEASE": [words(`LOCK.RELEASE {a} ${ME}`), 1],
   "SET IFEQ": [words(`SET {a} ${ME} IFEQ ${ME} PX ${LEASE_MS}`), "OK"],
-  DELIFEQ: [words(`DELIFEQ {a} ${ME}`), 1],
-  "DELEX IFEQ": [words(`DELEX {a} IFEQ ${ME}`), 1],
 };
 
 const RENEW = words(`LOCK.RENEW {a} ${ME} ${LEASE_MS}`);
@@ -191,7 +190,7 @@ suite("server/admission/look-ahead", (test) => {
     assertExpiredInTime(scene);
   });
 
-  test("a lease is not extended for a command that keeps the TTL, or a script with a constant value", () => {
+  test("a lease is not extended for a command that keeps the TTL, or an unknown script", () => {
     const scene = new Scene();
     const other = scene.connect(3);
     scene.hold(scene.connect(1), scene.fleet.connect(2), { owner: "locked" });
@@ -202,6 +201,68 @@ suite("server/admission/look-ahead", (test) => {
     ];
     scene.run(other, [...BACKLOGS.transactions, ...repeat(1, ...lines, "EVAL x 1 {a} locked")]);
     assertExpiredInTime(scene);
+  });
+
+  test("a key is not extended for a command that only compares, consumes or replaces its value", () => {
+    const { scene, holder } = held();
+    const replies = scene.run(holder, [
+      ...BACKLOGS.transactions,
+      ["EVAL", CALL, "1", "{a}", "DELIFEQ", "{a}", ME],
+      ["EVAL", RELEASE, "1", "{a}", ME],
+      ...repeat(1, `DELIFEQ {a} ${ME}`, `DELEX {a} IFEQ ${ME}`),
+      ...repeat(1, `SET {a} next IFEQ ${ME} PX ${LEASE_MS}`),
+    ]);
+    assertExpiredInTime(scene);
+    assert.equal(replies.slice(-5), [0, 0, 0, 0, null]);
+  });
+
+  test("a later check of the key does not hide its renewal", () => {
+    const { scene, holder } = held();
+    const check = ["EVAL", CALL, "1", "{a}", "EXISTS", "{a}", ME];
+    scene.run(holder, [...BACKLOGS.transactions, RENEW, check]);
+    assert.is(scene.takenMs, Infinity);
+  });
+
+  test("a script that the cluster has cached keeps its lock through EVALSHA", () => {
+    const scene = new Scene();
+    const holder = scene.connect(3);
+    scene.fleet.connect(1).send([["SCRIPT", "LOAD", EXTEND]], () => undefined);
+    scene.hold(holder, scene.fleet.connect(2), { owner: "locked" });
+    const renewal = ["EVALSHA", HASHES.sha1(EXTEND), "1", "{a}", "locked", String(LEASE_MS)];
+    assert.is(scene.run(holder, [...BACKLOGS.transactions, renewal]).at(-1), 1);
+  });
+
+  test("an extension ends no later than the renewal's own lease would have", () => {
+    const { scene, holder } = held();
+    scene.run(holder, [
+      ...repeat(2, ...BACKLOGS.transactions.map((command) => command.join(" "))),
+      words(`LOCK.RENEW {a} ${ME} ${2 * MARGIN_MS}`),
+    ]);
+    const lateMs = scene.takenMs - scene.endMs;
+    assert.ok(lateMs > MARGIN_MS / 2 && lateMs < MARGIN_MS + 300, `${lateMs} ms`);
+  });
+
+  for (const [before, after] of [
+    ["SELECT 1", "SELECT 0"],
+    ["AUTH other pw", "PING"],
+    ["MULTI", "DISCARD"],
+  ] as const) {
+    test(`a lease is not extended for a renewal after ${before}`, () => {
+      const scene = new Scene();
+      scene.fleet.call(scene.admin, "ACL SETUSER other on >pw ~{b}* +@all");
+      const holder = scene.connect(3);
+      scene.hold(holder, scene.fleet.connect(2));
+      const renewal = [words(before), RENEW, words(after)];
+      scene.run(holder, [...BACKLOGS.transactions, ...renewal]);
+      assertExpiredInTime(scene);
+    });
+  }
+
+  test("a renewal is found once the SELECT before it has run", () => {
+    const { scene, holder } = held();
+    const selects = [USE_LOCKS, ...repeat(1, "MULTI", "INCR {b}n", "EXEC", "SELECT 1", "SELECT 0")];
+    scene.run(holder, [...selects, ...BACKLOGS.transactions, RENEW]);
+    assert.is(scene.takenMs, Infinity);
   });
 
   test("a lease is not extended while the node is paused", () => {
@@ -261,8 +322,8 @@ suite("server/admission/look-ahead", (test) => {
       scene.fleet.call(scene.admin, `ACL SETUSER other on >pw ${rules}`);
       const other = scene.connect(3, "other");
       scene.hold(scene.connect(1), scene.fleet.connect(2));
-      const scripts = repeat(1, `EVAL x 0 {a} ${ME}`, `EVAL x 1 {a} ${ME}`);
-      scene.run(other, [...BACKLOGS.transactions, RENEW, ...scripts]);
+      const script = ["EVAL", EXTEND, "1", "{a}", ME, String(LEASE_MS)];
+      scene.run(other, [...BACKLOGS.transactions, RENEW, script]);
       assertExpiredInTime(scene);
     }
   });

@@ -53,6 +53,8 @@ export interface ScriptFacts {
   readonly hashNative: NativeScript | null;
   readonly nx: NxScript | null;
   readonly acquisition: Acquisition | null;
+  /** Set if the script matches one of `Library.upkeepPatterns`. The lock is its first key. */
+  readonly upkeep: Pick<Acquisition, "ttl"> | null;
 }
 
 export interface ListedScript extends LibraryScript {
@@ -102,7 +104,8 @@ function examine(sha: string, body: string): ScriptFacts {
   const form = "text" in shebang || shebang.noWrites ? null : normalForm(shebang.source);
   const script = BY_SHA.get(sha) ?? byForm.get(form?.text ?? "");
   const { program, hashProgram } = script ?? {};
-  const matched = matchAcquirePattern(body);
+  const text = patternText(body);
+  const matched = matchAcquirePattern(text);
   return {
     body,
     shebang,
@@ -113,18 +116,32 @@ function examine(sha: string, body: string): ScriptFacts {
     hashNative: hashProgram === undefined ? null : { program: hashProgram, callLines: [1] },
     nx: script?.nx ?? null,
     acquisition: matched?.acquisition ?? null,
+    upkeep: matchUpkeepPattern(text),
   };
 }
 
-function matchAcquirePattern(
-  body: string,
-): { readonly library: string | null; readonly acquisition: Acquisition } | null {
-  if (body.length > PATTERN_BYTES_MAX) return null;
-  const text = body
+/** See `AcquirePattern`. */
+function patternText(body: string): string {
+  if (body.length > PATTERN_BYTES_MAX) return "";
+  return body
     .toLowerCase()
     .replaceAll('"', "'")
     .replaceAll(/\s+/g, " ")
     .replaceAll(/ ?([,=(]) ?/g, "$1");
+}
+
+function matchUpkeepPattern(text: string): ScriptFacts["upkeep"] {
+  for (const { needs, ttl } of LIBRARIES.flatMap(({ upkeepPatterns = [] }) => upkeepPatterns)) {
+    const position = ttl.exec(text)?.[1];
+    if (position !== undefined && needs.every((need) => need.test(text)))
+      return { ttl: Number(position) - 1 };
+  }
+  return null;
+}
+
+function matchAcquirePattern(
+  text: string,
+): { readonly library: string | null; readonly acquisition: Acquisition } | null {
   for (const { name, acquirePatterns = [] } of LIBRARIES) {
     for (const { type, mode, needs, ...patterns } of acquirePatterns) {
       const owner = patterns.owner.exec(text)?.[1];

@@ -8,6 +8,8 @@ export interface Library {
   readonly scripts: readonly LibraryScript[];
   /** Recognises acquire scripts across the library's versions. The first match counts. */
   readonly acquirePatterns?: readonly AcquirePattern[];
+  /** Recognises the scripts that renew or release a hash or sorted set, and write more than its TTL. */
+  readonly upkeepPatterns?: readonly Pick<AcquirePattern, "needs" | "ttl">[];
 }
 
 /** An acquire script may also renew a lock that the caller holds. */

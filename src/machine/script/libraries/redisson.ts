@@ -78,4 +78,13 @@ export const redisson: Library = {
     { ...ARGUMENTS, mode: "shared", needs: [/'mode','read'\)/] },
     { ...ARGUMENTS, mode: "exclusive", needs: [/'hexists'/] },
   ],
+  upkeepPatterns: [
+    {
+      needs: [
+        /'hexists',keys\[1\],argv\[3\]\)==0\) then return nil; ?end; ?local counter=/,
+        /'hincrby',keys\[1\],argv\[3\],-1\)/,
+      ],
+      ttl: ARGUMENTS.ttl,
+    },
+  ],
 };

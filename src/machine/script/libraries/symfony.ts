@@ -1,4 +1,4 @@
-/** The acquire scripts of Symfony's `RedisStore`. */
+/** The scripts of Symfony's `RedisStore`. */
 import type { Library } from "./library.ts";
 
 const ARGUMENTS = {
@@ -13,5 +13,14 @@ export const symfony: Library = {
   acquirePatterns: [
     { ...ARGUMENTS, mode: "exclusive", needs: [/'zcount'/, /'__write__'/] },
     { ...ARGUMENTS, mode: "shared", needs: [/'zadd'/, /'zrem',key,'__write__'/] },
+  ],
+  upkeepPatterns: [
+    {
+      needs: [
+        /if not redis\.call\('zscore',key,uniquetoken\) then return false end/,
+        /'zadd',key,now \+ ttl,'__write__'/,
+      ],
+      ttl: ARGUMENTS.ttl,
+    },
   ],
 };
