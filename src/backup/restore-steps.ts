@@ -11,6 +11,7 @@ import type { GroupId, Millis } from "../base/ids.ts";
 import { keySlot, KeySlots } from "../base/slots/key-slots.ts";
 import { DEFAULT_USER } from "../commands/access/acl-user.ts";
 import { GROUP_IN_USE, OTHER_RESTORE, RESTORE_NOT_CANCELLABLE } from "../machine/error-replies.ts";
+import { inheritedSecrets } from "../machine/history/secrets.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { CounterFloor, LoadedRecord } from "../machine/restore/fields.ts";
 import { loadedRecord } from "../machine/restore/fields.ts";
@@ -239,6 +240,8 @@ function* catalogRecords(
   copy: ClusterCopy,
   groups: readonly RestoreReport[],
 ): Generator<RoutedRecord> {
+  const secrets = inheritedSecrets(copy.documents);
+  if (secrets.length > 0) yield [0, { type: "secrets", secrets }];
   // Until slots move, a tenant's limits are divided by this number of groups.
   const owners = String(groups.filter(({ slots }) => slots !== "").length);
   for (const { group } of groups) {

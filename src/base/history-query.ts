@@ -58,7 +58,7 @@ export interface CurrentHold {
 
 /** Shortens an owner's digest for display. Names stay unchanged. */
 export function briefOwner(owner: string): string {
-  return owner.replace(/^(sha256:[0-9a-f]{12})[0-9a-f]{52}$/, "$1…");
+  return owner.replace(/^((?:hmac|sha256):[0-9a-f]{12})[0-9a-f]{52}$/, "$1…");
 }
 
 /** True if the two holds cannot have existed at the same time. */
@@ -104,6 +104,8 @@ export const HISTORY_WARNINGS = {
   "other-cluster": "Since a split, another cluster has these locks and records their events",
   unverified:
     "Another cluster's groups cannot be asked, so events that they have not exported and holds without a recorded grant may be missing",
+  "other-secret":
+    "That cluster may digest values with a secret of its own, so query it directly, or give the owner's digest",
   "grant-missing": "The grant of a hold was not recorded, so it may have begun later",
   "end-missing": "The end of a hold may have been lost, so it may have ended earlier",
   clock: "A clock went backwards, so trust the order of events and tokens rather than their times",
@@ -145,4 +147,6 @@ export type HistoryResult =
 
 export interface HistoryQueryPort {
   query(question: HistoryQuestion, done: (result: HistoryResult) => void): void;
+  /** Returns the digests under which any sink may have stored an owner, starting with the current one. */
+  digestsOf(owner: string): readonly string[];
 }

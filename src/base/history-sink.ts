@@ -149,7 +149,8 @@ export interface HistorySink {
 /** A {@link HistorySink} for code without promises. A string result is an error message. Callbacks run later. */
 export interface HistoryPort {
   cursor(progress: StreamProgress, done: (result: number | string) => void): void;
-  store(batch: HistoryBatch, done: (result: number | string) => void): void;
+  /** `secret` is the key for the digests of owners. It is not passed to the sink. */
+  store(batch: HistoryBatch, secret: string, done: (result: number | string) => void): void;
   expire(cluster: string, keepMs: Millis | null, done: (error: string | null) => void): void;
 }
 

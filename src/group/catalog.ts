@@ -14,6 +14,8 @@ export interface Catalog {
   readonly clusterMap: string;
   /** The encoded history options of all nodes; empty if history was never on. */
   readonly historyOptions: string;
+  /** The encoded secrets of the history, see `machine/history/secrets.ts`. Never show them. */
+  readonly historySecrets: string;
   /** The wall time of the last completed backup, or 0. */
   readonly lastBackupMs: number;
   /** The encoded token counters of all groups, as last recorded; see `machine/abandon/counter-mark.ts`. */

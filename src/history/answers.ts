@@ -19,7 +19,7 @@ import type { WallMillis } from "../base/ids.ts";
 import { matchesGlob } from "../machine/keyspace/glob.ts";
 import { findClockStep, inOrder } from "./event-order.ts";
 import { omissionWarnings } from "./omitted-holds.ts";
-import { ownerDigest } from "./owner-digest.ts";
+import { ownerDigests } from "./owner-digest.ts";
 import type { Coverage, HistoryReader, Period } from "./postgres/reader.ts";
 import { NOTABLE_KINDS } from "./postgres/reader.ts";
 import type { Asked } from "./searches.ts";
@@ -49,6 +49,8 @@ export interface ExportProgress {
 export interface Scope extends Pick<Period, "cluster" | "tenantId"> {
   /** The key patterns that the cluster is known to record now. The event that set them may be lost or not exported yet. */
   readonly keys: readonly string[];
+  /** The secrets with which owners may have been digested. */
+  readonly secrets: readonly string[];
   /** True if the queried cluster is not the one that answers. */
   readonly isOther?: boolean;
   /** True if a split is known to have created the cluster. */
@@ -60,7 +62,7 @@ export interface Scope extends Pick<Period, "cluster" | "tenantId"> {
 /** Returns null if the database does not know the cluster. `progress` must be from before the call. */
 export async function answerQuestion(
   reader: HistoryReader,
-  { cluster, isOther, tenantId, keys, isSplitOff, currentHolds = [] }: Scope,
+  { cluster, isOther, tenantId, keys, secrets, isSplitOff, currentHolds = [] }: Scope,
   question: HistoryQuestion,
   progress: ExportProgress,
 ): Promise<HistoryAnswer | null> {
@@ -70,7 +72,8 @@ export async function answerQuestion(
   const coverage = await reader.coverage(cluster);
   if (coverage === null) return null;
   const predecessors = wants === "events" ? [] : await reader.predecessors(cluster);
-  const asked = { reader, period, question, predecessors };
+  const digestsOf = (owner: string): string[] => ownerDigests(owner, secrets);
+  const asked = { reader, period, question, predecessors, digestsOf };
   const page = wants === "state" ? null : await readEvents(asked);
   const held = wants === "events" || before !== undefined ? null : await readHolds(asked);
   const queue = wants === "state" ? await readWaiters(asked) : null;
@@ -101,6 +104,8 @@ export async function answerQuestion(
     warnings.push(warning("before-start", null, startMs));
   if (question.isForeign === true) warnings.push(warning("other-cluster", null, null));
   if (isOther === true) warnings.push(warning("unverified", null, null));
+  if (isOther === true && question.owner !== undefined && (await lacksMatch(asked)))
+    warnings.push(warning("other-secret", null, null));
   const exportedMs = exportedUntil(coverage, progress);
   if ((toMs ?? progress.nowMs) > exportedMs)
     warnings.push(warning("not-exported", exportedMs, null));
@@ -122,6 +127,14 @@ export async function answerQuestion(
     cursor: page?.cursor ?? null,
     warnings,
   };
+}
+
+/** True if no event has a keyed digest of the owner, so the queried cluster may use a secret that this one lacks. */
+async function lacksMatch({ reader, period, question, digestsOf }: Asked): Promise<boolean> {
+  const always = { ...period, fromMs: 0, toMs: HISTORY_TIME_MAX, limit: 1 };
+  for (const owner of digestsOf(question.owner ?? "").slice(0, -1))
+    if ((await reader.events({ ...always, owner })).length > 0) return false;
+  return true;
 }
 
 /** Returns the time up to which the database has the events of all groups. A key may have been in any of them. */
@@ -197,7 +210,8 @@ async function hasChangedSince(
  * Skips the events that the user may not read. The cursor names an event of the page if it has any, because the
  * position of a hidden event reveals its time.
  */
-async function readEvents({ reader, period, question }: Asked): Promise<Part<"events" | "cursor">> {
+async function readEvents(asked: Asked): Promise<Part<"events" | "cursor">> {
+  const { period, question } = asked;
   const { tenant, db, key, owner, count, mayRead, mayReadAdmin } = question;
   const kinds: HistoryQuestion["kinds"] =
     mayReadAdmin || key !== undefined || owner !== undefined ? undefined : LOCK_KINDS;
@@ -215,7 +229,7 @@ async function readEvents({ reader, period, question }: Asked): Promise<Part<"ev
   let { before } = question;
   for (let round = 0; round < PAGE_READS_MAX; round += 1) {
     const limit = round === 0 ? count + 1 : HISTORY_COUNT.max;
-    const found = await findEvents(reader, { ...filter, before, limit });
+    const found = await findEvents(asked, { ...filter, before, limit });
     visible.push(...found.filter(isVisible));
     before = found[limit - 1];
     if (before === undefined || visible.length > count) break;
@@ -229,14 +243,10 @@ async function readEvents({ reader, period, question }: Asked): Promise<Part<"ev
 }
 
 async function readHolds(asked: Asked): Promise<Part<"holds">> {
-  const { reader, period, question } = asked;
+  const { period, question } = asked;
   const { tenant = "", key = "", db, owner } = question;
   const limit = HISTORY_COUNT.max;
-  const granted = await findHolds(
-    reader,
-    { ...period, tenant, key, db, owner, limit },
-    asked.predecessors,
-  );
+  const granted = await findHolds(asked, { ...period, tenant, key, db, owner, limit });
   const holds = await withDowngrades(asked, granted);
   const warnings: HistoryWarning[] = [];
   if (holds.length === limit) warnings.push(warning("holds-truncated", null, null));
@@ -284,7 +294,12 @@ async function withDowngrades(
 }
 
 /** Replays the latest events before the end of the period. */
-async function readWaiters({ reader, period, question }: Asked): Promise<Part<"waiters">> {
+async function readWaiters({
+  reader,
+  period,
+  question,
+  digestsOf,
+}: Asked): Promise<Part<"waiters">> {
   const { tenant, db, key, owner } = question;
   const waiting = new Map<string, StoredEvent>();
   let events: StoredEvent[] = [];
@@ -304,9 +319,8 @@ async function readWaiters({ reader, period, question }: Asked): Promise<Part<"w
   }
   const warnings = waiting.size === 0 ? [] : clockWarnings(events);
   if (!isComplete) warnings.push(warning("waiters-truncated", null, events[0]?.timeMs ?? null));
-  const waiters = [...waiting.values()].filter(
-    (event) => owner === undefined || [storedText(owner), ownerDigest(owner)].includes(event.owner),
-  );
+  const forms = owner === undefined ? null : [storedText(owner), ...digestsOf(owner)];
+  const waiters = [...waiting.values()].filter((event) => forms?.includes(event.owner) ?? true);
   return { waiters, warnings };
 }
 

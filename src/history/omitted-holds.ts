@@ -7,7 +7,6 @@ import { HISTORY_COUNT, HISTORY_TIME_MAX } from "../base/history-query.ts";
 import { HISTORY_END_KINDS } from "../base/history-sink.ts";
 import type { WallMillis } from "../base/ids.ts";
 import { shortened } from "../machine/history/event-bytes.ts";
-import { ownerDigest } from "./owner-digest.ts";
 import type { Asked } from "./searches.ts";
 import { findHolds } from "./searches.ts";
 
@@ -68,8 +67,8 @@ function without(holds: readonly CurrentHold[], stored: readonly StoredHold[]): 
   return holds.filter(({ token }) => !tokens.has(token));
 }
 
-function isAskedOwner({ question }: Asked, { owner }: CurrentHold): boolean {
-  const forms = [shortened(owner), ownerDigest(shortened(owner))];
+function isAskedOwner({ question, digestsOf }: Asked, { owner }: CurrentHold): boolean {
+  const forms = [shortened(owner), ...digestsOf(shortened(owner))];
   return question.owner === undefined || forms.includes(question.owner);
 }
 
@@ -99,14 +98,12 @@ async function wasExclusive(
   return last?.mode === "exclusive";
 }
 
-async function hasUnknownHold(
-  { reader, period, predecessors, question: { tenant = "", key = "", db } }: Asked,
-  holds: readonly CurrentHold[],
-): Promise<boolean> {
+async function hasUnknownHold(asked: Asked, holds: readonly CurrentHold[]): Promise<boolean> {
   if (holds.length === 0) return false;
+  const { tenant = "", key = "", db } = asked.question;
   const fromMs = Math.min(...holds.map(({ grantedByMs }) => grantedByMs));
   const [toMs, limit] = [HISTORY_TIME_MAX, HISTORY_COUNT.max];
-  const query = { ...period, fromMs, toMs, tenant, key, db, limit };
-  const stored = await findHolds(reader, query, predecessors);
+  const query = { ...asked.period, fromMs, toMs, tenant, key, db, limit };
+  const stored = await findHolds(asked, query);
   return stored.length < limit && without(holds, stored).length > 0;
 }

@@ -13,6 +13,7 @@ import { toBytes } from "../config/values.ts";
 import { shortened } from "../machine/history/event-bytes.ts";
 import type { HistorySettings } from "../machine/history/settings.ts";
 import { answerQuestion, type ExportProgress } from "./answers.ts";
+import { ownerDigests } from "./owner-digest.ts";
 import { HistoryReader } from "./postgres/reader.ts";
 import { causeOf, withoutSecrets } from "./sinks.ts";
 import { storedText } from "./stored-text.ts";
@@ -29,6 +30,8 @@ export interface QueryOptions {
   readonly isSplitOff?: () => boolean;
   /** `cluster` is empty if history has never been on. */
   readonly settings: () => Pick<HistorySettings, "cluster" | "keys">;
+  /** Returns the secrets with which owners may have been digested. */
+  readonly secrets: () => readonly string[];
   /** Returns the ID of the tenant that has this name now. */
   readonly tenantId: (name: string) => string;
   /** Reads the holds of the question's key from the cluster. Returns null if that fails. */
@@ -48,6 +51,10 @@ export class HistoryQueries implements HistoryQueryPort {
 
   query(question: HistoryQuestion, done: (result: HistoryResult) => void): void {
     void this.#run(question).then(done);
+  }
+
+  digestsOf(owner: string): readonly string[] {
+    return ownerDigests(shortened(owner), this.#options.secrets());
   }
 
   async #run(question: HistoryQuestion): Promise<HistoryResult> {
@@ -80,7 +87,7 @@ export class HistoryQueries implements HistoryQueryPort {
       const owner = question.owner === undefined ? undefined : shortened(question.owner);
       const answer = await answerQuestion(
         this.#reader,
-        scope,
+        { ...scope, secrets: this.#options.secrets() },
         { ...question, owner, isForeign },
         progress,
       );

@@ -56,7 +56,11 @@ export function portOf(sink: HistorySink, target: HistoryTarget, owners: OwnerFo
   const explain = (thrown: unknown): string => withoutSecrets(causeOf(thrown), target);
   return {
     cursor: (progress, done) => void sink.cursor(progress).catch(explain).then(done),
-    store: (batch, done) => void sink.store(withOwnerForm(batch, owners)).catch(explain).then(done),
+    store: (batch, secret, done) =>
+      void sink
+        .store(withOwnerForm(batch, owners, secret))
+        .catch(explain)
+        .then(done),
     expire: (cluster, keepMs, done) =>
       void sink
         .expire(cluster, keepMs)

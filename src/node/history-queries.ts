@@ -8,6 +8,7 @@ import type { Configuration } from "../config/configuration.ts";
 import type { NodeCore } from "../core/node-core.ts";
 import type { ExportProgress } from "../history/answers.ts";
 import { HistoryQueries } from "../history/queries.ts";
+import { allSecrets } from "../machine/history/secrets.ts";
 import { systemClock } from "./clock.ts";
 
 export function openHistoryQueries(
@@ -21,6 +22,7 @@ export function openHistoryQueries(
     clusterId: () => clusterIdOf(core),
     isSplitOff: () => core.routes.map.origin !== undefined,
     settings: () => core.history.settings,
+    secrets: () => allSecrets(core.catalog),
     tenantId: (name) => core.catalog.tenant(name)?.get("id") ?? "",
     currentHolds: async (question) =>
       new Promise((resolve) => {

@@ -173,6 +173,9 @@ export function localCatalog(first: () => Machine, pin: () => LevelPin): Catalog
     get historyOptions() {
       return first().inspect.document("history-options");
     },
+    get historySecrets() {
+      return first().inspect.document("history-secrets");
+    },
     get lastBackupMs() {
       return Number(first().inspect.document("last-backup"));
     },

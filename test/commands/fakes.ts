@@ -252,7 +252,10 @@ export function fakeServer(
     },
     aclLog: new AclLog(),
     lockStatistics: { collector: null, query: () => undefined, queryLock: () => undefined },
-    historyQueries: { query: (_, done) => done({ kind: "off" }) },
+    historyQueries: {
+      query: (_, done) => done({ kind: "off" }),
+      digestsOf: (owner) => [`of ${owner}`],
+    },
     config: () => settings,
     setConfig: (pairs) => {
       for (const [name, value] of pairs) settings.set(name, value);

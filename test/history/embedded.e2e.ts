@@ -3,9 +3,9 @@ import { execFileSync } from "node:child_process";
 import { statSync } from "node:fs";
 import { join } from "node:path";
 import * as assert from "uvu/assert";
-import { ownerDigest } from "../../src/history/owner-digest.ts";
 import { PostgresConnection } from "../../src/history/postgres/connection.ts";
 import { readAnswer } from "../../src/history/typed-query.ts";
+import { digestOf } from "./node-history.ts";
 import { ManagedProcess } from "../support/managed-process.ts";
 import { paxlockCommand, runPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
@@ -70,7 +70,8 @@ suite(
             await client.call("SET", "job", owner, "NX", "PX", 600_000);
             await client.call("DEL", "job");
             await local.until(async () => (await recorded("OWNER", owner))?.[0] ?? null, LIMIT_MS);
-            assert.equal(await recorded("KEY", "job"), owners.map(ownerDigest));
+            const digests = await Promise.all(owners.map(async (one) => digestOf(client, one)));
+            assert.equal(await recorded("KEY", "job"), digests);
             await local.until(async () => {
               const reply = await client.call("LOCK.HISTORY", "KEY", "job");
               return readAnswer(reply as string).warnings.length === 0 || null;

@@ -3,7 +3,6 @@ import { execFileSync } from "node:child_process";
 import { mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import * as assert from "uvu/assert";
-import { ownerDigest } from "../../src/history/owner-digest.ts";
 import type { PaxlockOptions, PaxlockResult } from "../support/paxlock-process.ts";
 import { runPaxlock, withPaxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
@@ -11,7 +10,7 @@ import { withPostgres } from "../support/postgres.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import { until } from "../support/until.ts";
-import { DRAINED, found, untilInfo, use } from "./node-history.ts";
+import { digestOf, DRAINED, found, untilInfo, use } from "./node-history.ts";
 
 async function status(port: number): Promise<PaxlockResult> {
   return runPaxlock(["status", "--port", String(port)]);
@@ -38,7 +37,7 @@ suite(
         await withPaxlock({ directory, args }, async (node) => {
           const client = await node.client();
           await untilInfo(client, /exported=[1-9]/);
-          assert.equal(await found(client, "OWNER", "secret"), [ownerDigest("secret")]);
+          assert.equal(await found(client, "OWNER", "secret"), [await digestOf(client, "secret")]);
           assert.match((await status(node.port)).stdout, "All is well");
 
           await postgres.query(

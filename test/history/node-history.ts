@@ -17,6 +17,12 @@ export async function use(client: RespClient, key: string, owner: string): Promi
   assert.is(await client.call("DEL", key), 1);
 }
 
+/** Returns the digest under which new events store a value. */
+export async function digestOf(client: RespClient, value: string): Promise<string> {
+  const [current = ""] = (await client.call("LOCK.HISTORY", "OWNER", value, "DIGESTS")) as string[];
+  return current;
+}
+
 /** Returns the owners of the matching grants, followed by the warnings. */
 export async function found(client: RespClient, ...query: readonly string[]): Promise<string[]> {
   await untilInfo(client, DRAINED);

@@ -61,6 +61,7 @@ function queriesOf(
     isOn: true,
     clusterId: () => "paxlock",
     settings: () => settings,
+    secrets: () => [],
     tenantId: () => "",
     progress: async () => Promise.resolve({ nowMs: ALWAYS.toMs, isRecording: true, groups }),
     ...changes,

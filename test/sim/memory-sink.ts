@@ -54,7 +54,7 @@ export class MemorySink {
           this.streams.set(stream, known);
           return known.cursor;
         }, done),
-      store: (batch, done) => request<number | string>(() => this.#store(batch), done),
+      store: (batch, _secret, done) => request<number | string>(() => this.#store(batch), done),
       expire: (_cluster, _keepMs, done) => request(() => null, done),
     };
   }

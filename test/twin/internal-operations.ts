@@ -14,7 +14,7 @@ export const INTERNAL_KINDS = [
   ...(["resent-read", "wait-cancel", "wait-undo", "streams-ended", "pops-delivered"] as const),
   ...(["state-scan", "raise-tokens"] as const),
   ...(["history-options", "history-configure", "history-confirm", "history-action"] as const),
-  ...(["history-rewind", "history-late-start"] as const),
+  ...(["history-rewind", "history-late-start", "history-secret"] as const),
   ...(["recovery-step", "recovery-read"] as const),
   ...(["abandon-change", "abandon-seal", "abandon-load", "abandon-read", "counter-mark"] as const),
 ];

@@ -40,6 +40,7 @@ import {
   splitTlsEntry,
   historyEntry,
   historyLossEntry,
+  historySecretEntry,
 } from "./internal-samples.ts";
 import {
   chainedEntry,
@@ -470,6 +471,13 @@ suite("wire/entry-codec", (test) => {
     assert.equal(encodeEntry(backupEntry), bytes);
   });
 
+  test("the secrets of the history have their golden bytes", () => {
+    const bytes = golden("log-v2/history-secrets", () => encodeEntry(historySecretEntry));
+
+    assert.equal(decodeEntry(bytes), historySecretEntry);
+    assert.equal(encodeEntry(historySecretEntry), bytes);
+  });
+
   test("the operations for history losses have their golden bytes", () => {
     const bytes = golden("log-v2/history-losses", () => encodeEntry(historyLossEntry));
 
@@ -573,6 +581,7 @@ suite("wire/entry-codec", (test) => {
         splitEntry,
         historyEntry,
         historyLossEntry,
+        historySecretEntry,
         recoveryEntry,
         abandonEntry,
         preferenceEntry,

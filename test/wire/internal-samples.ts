@@ -196,6 +196,18 @@ export const historyLossEntry: Entry = {
   ],
 };
 
+export const historySecretEntry: Entry = {
+  ...internalEntry,
+  operations: [
+    { kind: "history-secret", secret: "0f1e" },
+    {
+      kind: "recovery-step",
+      id: "old@1f",
+      step: { name: "load", records: [{ type: "secrets", secrets: ["0f1e", "2d3c"] }] },
+    },
+  ],
+};
+
 const holder = {
   owner: "o",
   ttlMs: 9_000,

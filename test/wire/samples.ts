@@ -269,6 +269,7 @@ const fields: {
     sequence: fc.nat(),
   },
   "history-late-start": { fromMs: fc.maxSafeNat() },
+  "history-secret": { secret: text },
   "history-action": { detail: text, actor: text },
   "recovery-step": {
     id: text,
@@ -290,6 +291,7 @@ const fields: {
         records: fc.array(
           fc.oneof(
             recordOf({ type: tag("lock"), ...keyFields, value: text, ttlMs: row, client: text }),
+            recordOf({ type: tag("secrets"), secrets: texts }),
             recordOf({ type: tag("user"), name: text, fields: texts }),
           ),
           { maxLength: 3 },

@@ -10,6 +10,7 @@ export const HISTORY_COMMAND = {
   usage:
     "paxlock history [KEY] [--owner owner] [--from time] [--to time] [--json | --csv]\n" +
     "       paxlock history KEY --at time [--json | --csv]\n" +
+    "       paxlock history --owner owner --digests\n" +
     "       paxlock history check URL [--read-only]",
   paragraphs: [
     "Prints the events of a lock or an owner, oldest first. Without either, it prints expiries, breaks, revocations, lost sessions, deadlocks and administrative actions. The node must store its history in PostgreSQL (--history), and shows only what your user may read. Lines that start with ! say why an answer may be incomplete.",
@@ -58,6 +59,11 @@ export const HISTORY_COMMAND = {
     {
       name: "csv",
       meaning: "Prints CSV. Warnings are its last rows, and also go to standard error.",
+    },
+    {
+      name: "digests",
+      meaning:
+        "Prints the digests under which the sinks store --owner, for searching them with other tools. For administrators.",
     },
     {
       name: "escaped",

@@ -40,6 +40,12 @@ export async function history(argv: readonly string[]): Promise<void> {
   const limit = ownNumber(own, { name: "limit", min: 1, max, otherwise });
   const { zone, args } = parseQuery(split);
   try {
+    if (own.has("digests")) {
+      const list = async (node: NodeClient): Promise<unknown> => call(node, [...args, "DIGESTS"]);
+      const digests = (await withNode(addressOf(split), list, REPLY_MS)) as readonly string[];
+      process.stdout.write(`${digests.join("\n")}\n`);
+      return;
+    }
     const fetch = (node: NodeClient): Promise<HistoryAnswer> => fetchPages(node, args, limit);
     print(await withNode(addressOf(split), fetch, REPLY_MS), zone, split);
   } catch (thrown) {
@@ -58,12 +64,17 @@ function parseQuery(split: SplitOptions): { readonly zone: TimeZone; readonly ar
     throw new UsageError("--at cannot be used together with --from or --to");
   }
   if (own.has("at") && key === undefined) throw new UsageError("--at needs a KEY");
+  const filters = ["from", "to", "at", "tenant", "cluster", "json", "csv", "limit"];
+  const hasFilter = key !== undefined || filters.some((name) => own.has(name));
+  if (own.has("digests") && (!own.has("owner") || hasFilter)) {
+    throw new UsageError("--digests needs --owner, and takes no KEY, period or format");
+  }
   const names = ["owner", "from", "to", "at", "tenant", "cluster"];
   const query = {
     ...Object.fromEntries(names.map((name) => [name, own.get(name)])),
     key,
     escaped: own.has("escaped"),
-    db: databaseOf(split) ?? undefined,
+    db: own.has("digests") ? undefined : (databaseOf(split) ?? undefined),
   };
   try {
     const zone = new TimeZone(own.get("time-zone"));
@@ -71,6 +82,12 @@ function parseQuery(split: SplitOptions): { readonly zone: TimeZone; readonly ar
   } catch (thrown) {
     throw thrown instanceof QueryError ? new UsageError(thrown.message) : thrown;
   }
+}
+
+async function call(client: NodeClient, args: readonly string[]): Promise<unknown> {
+  const reply = await client.call(...args);
+  if (!isErrorReply(reply)) return reply;
+  throw failureOf(reply, Buffer.from(reply.text, "latin1").toString("utf8"));
 }
 
 /** Returns the newest `limit` events as one answer. */
@@ -83,14 +100,8 @@ async function fetchPages(
   for (let missing = limit; ;) {
     const cursor = pages.at(-1)?.cursor ?? null;
     const count = ["COUNT", String(Math.min(missing, HISTORY_COUNT.max))];
-    const reply = await client.call(
-      ...args,
-      ...count,
-      ...(cursor === null ? [] : ["CURSOR", cursor]),
-    );
-    if (isErrorReply(reply)) {
-      throw failureOf(reply, Buffer.from(reply.text, "latin1").toString("utf8"));
-    }
+    const next = cursor === null ? [] : ["CURSOR", cursor];
+    const reply = await call(client, [...args, ...count, ...next]);
     const page = readAnswer(String(reply));
     pages.push(page);
     missing -= page.events.length;

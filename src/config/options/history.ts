@@ -69,7 +69,7 @@ export const HISTORY_OPTIONS = [
     placeholder: "form",
     default: "names",
     meaning:
-      "How history stores owners. With names, the owners of LOCK.* commands are text, and the values of keys are SHA-256 digests. With digest, all owners are digests.",
+      "How history stores owners. With names, the owners of LOCK.* commands are text, and the values of keys are keyed digests. With digest, all owners are digests.",
     danger:
       "With text, the sinks store the value of every recorded key, such as sessions and API keys. Use the same value on all nodes.",
   },

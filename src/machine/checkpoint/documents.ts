@@ -28,6 +28,7 @@ const NAMES = [
   "tenant-usage",
   "level-hold",
   "arrivals",
+  "history-secrets",
 ] as const;
 
 export type DocumentName = (typeof NAMES)[number];

@@ -1,4 +1,5 @@
 /** The values that the operations of a restore carry. These encodings are part of the log format. */
+import { FEATURES } from "../feature-level.ts";
 import { LOCK_MODES, LOCK_POLICIES } from "../locks/lock-operation.ts";
 import { db, key, listOf, oneOf, script, texts, value, varint } from "../operations/fields.ts";
 import { recordOf, unionOf } from "../operations/record.ts";
@@ -72,8 +73,15 @@ export const loadedRecord = unionOf("type", {
   script: { owner: db, body: script },
   /** A hash with field TTLs. */
   "leased-hash": { db, key, ttlMs, fields: listOf(recordOf({ field: value, value, ttlMs })) },
+  /** The secrets of the history, for group 0. */
+  secrets: { secrets: texts },
 });
 
 export type LoadedRecord = ReturnType<typeof loadedRecord.read>;
+
+/** Returns the feature level that a node needs to decode these records. */
+export function levelOfRecords(records: readonly LoadedRecord[]): number {
+  return records.some(({ type }) => type === "secrets") ? FEATURES.keyedDigests : 0;
+}
 
 export type LoadedKey = Extract<LoadedRecord, { readonly key: string }>;

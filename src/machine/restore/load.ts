@@ -9,6 +9,7 @@ import { REDLOCK_LOCKS_DATABASE } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
 import { isError, OK } from "../../base/reply.ts";
 import { COPY_TOO_LARGE, NOT_A_LOADED_RECORD } from "../error-replies.ts";
+import { adoptSecrets } from "../history/secrets.ts";
 import { Hash } from "../keyspace/hash.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { CONTENTS } from "../keyspace/value-decoder.ts";
@@ -43,6 +44,8 @@ export function loadRecords(
         record.type === "user" ? [findUser, writeUser] : [findTenant, writeTenant];
       const fields = Hash.from(record.fields)?.fields;
       if (fields && find(keyspace, record.name) === null) write(keyspace, record.name, fields);
+    } else if (record.type === "secrets") {
+      adoptSecrets(keyspace.documents, record.secrets);
     } else if (record.type === "options") {
       const { db, key, limit, policy, maxTtlMs, delayMs, maxWaiters } = record;
       const { locks } = keyspace;
@@ -63,6 +66,7 @@ function fits({ limits }: Keyspace, record: LoadedKey): boolean {
 /** Records come from a client, so this must reject everything that would violate an invariant of the keyspace. */
 function isLoadable(keyspace: Keyspace, record: LoadedRecord): boolean {
   if (record.type === "script") return record.owner === COMMON || isTenantDatabase(record.owner);
+  if (record.type === "secrets") return keyspace.ownership.group === 0;
   if (record.type === "user") return (Hash.from(record.fields)?.size ?? 0) > 0;
   if (record.type === "tenant") {
     const db = Number(Hash.from(record.fields)?.fields.get("database"));

@@ -10,6 +10,7 @@ import type { ClusterMap, FoundingMember } from "../cluster/cluster-map.ts";
 import type { Entry } from "../entry.ts";
 import { NO_ORIGINS } from "../entry.ts";
 import { mapRefusal } from "../error-replies.ts";
+import { adoptSecrets, inheritedSecrets } from "../history/secrets.ts";
 import { historyAfterSplit } from "../history/settings.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { heldLevelOf, setLevelHold } from "../cluster/level-hold.ts";
@@ -46,6 +47,8 @@ interface Seed {
   readonly scripts: readonly Pick<Script, "sha" | "body" | "owner">[];
   /** The document `history-options`, if there is one. */
   readonly history?: string | undefined;
+  /** The secrets of the history, if the old cluster has stored any. */
+  readonly secrets?: readonly string[] | undefined;
   /** Absent unless the limit is raised. */
   readonly stepLimit?: number | undefined;
   /** Absent unless the feature level is held. */
@@ -62,10 +65,12 @@ export function encodeSeed(
 ): string {
   const { level, nowMs, wallMs, tokenEpoch, tokenCounter, nextRow } = keyspace;
   const foreign = foreignNamespaces(map);
+  const secrets = inheritedSecrets(keyspace.documents);
   const seed: Seed = {
     ...{ index: keyspace.events.index + SPLIT_INDEX_GAP, level, nowMs, wallMs, members, map },
     ownership: keyspace.ownership.facts,
     history: keyspace.documents.get("history-options") || undefined,
+    secrets: secrets.length > 0 ? secrets : undefined,
     stepLimit: raisedStepLimit(keyspace),
     isLevelHeld: heldLevelOf(keyspace) > 0 || undefined,
     counters: { tokenEpoch, tokenCounter, nextRow },
@@ -100,6 +105,7 @@ export function applySeed(keyspace: Keyspace, text: string, host: OperationHost)
     const cluster = seed.map.origin?.cluster ?? "";
     documents.set("history-options", historyAfterSplit(seed.history, cluster, seed.index));
   }
+  adoptSecrets(documents, seed.secrets ?? []);
   setStepLimit(keyspace, seed.stepLimit);
   setLevelHold(keyspace, seed.isLevelHeld === true);
   ownership.change(seed.ownership, KeySlots.NONE);

@@ -6,7 +6,7 @@ import type { ClusterOptions } from "../../replica/cluster-world.ts";
 
 /** The sinks of a test. The one named `hung` never answers. */
 export class Sinks {
-  readonly stored: (HistoryEvent & { readonly sink: string; readonly cluster: string })[] = [];
+  readonly stored: (HistoryEvent & Readonly<Record<"sink" | "cluster" | "secret", string>>)[] = [];
   /** The retention periods that the nodes have applied. */
   readonly retentions = new Set<number | null>();
   readonly #cursors = new Map<string, number>();
@@ -36,9 +36,9 @@ export class Sinks {
     };
     return {
       cursor: ({ stream, start }, done) => reply(done, this.#cursors.get(sink + stream) ?? start),
-      store: ({ stream, cluster, after, events }, done) => {
+      store: ({ stream, cluster, after, events }, secret, done) => {
         if ((this.#cursors.get(sink + stream) ?? after) === after) {
-          this.stored.push(...events.map((event) => ({ ...event, sink, cluster })));
+          this.stored.push(...events.map((event) => ({ ...event, sink, cluster, secret })));
           this.#cursors.set(sink + stream, events.at(-1)?.sequence ?? after);
         }
         reply(done, this.#cursors.get(sink + stream) ?? after);

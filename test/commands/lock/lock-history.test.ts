@@ -9,7 +9,10 @@ suite("commands/lock-history", (test) => {
     const asked: unknown[] = [];
     const server = fakeServer({
       foreign: { ...fakeServer().foreign, databaseError: () => errorReply("WRONGCLUSTER") },
-      historyQueries: { query: ({ tenant, isForeign }) => void asked.push([tenant, isForeign]) },
+      historyQueries: {
+        ...fakeServer().historyQueries,
+        query: ({ tenant, isForeign }) => void asked.push([tenant, isForeign]),
+      },
     });
     for (const line of ["LOCK.HISTORY KEY job TENANT shop", "LOCK.HISTORY KEY job"]) {
       const first = plan(line, fakeSession(), server);

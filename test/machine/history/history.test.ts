@@ -1,10 +1,12 @@
 /** The history outbox of one group, and the settings that the options of several nodes result in. */
 import * as assert from "uvu/assert";
 import type { HistoryEvent, OwnerForm } from "../../../src/base/history-sink.ts";
+import { replacedEntries } from "../../../src/base/identity/roster.ts";
 import { LOCK_FLUSH_EVENTS_MAX } from "../../../src/base/limits.ts";
 import { ownerDigest, withOwnerForm } from "../../../src/history/owner-digest.ts";
 import { storedKey, storedText } from "../../../src/history/stored-text.ts";
 import { FEATURES } from "../../../src/machine/feature-level.ts";
+import { allSecrets, currentSecret } from "../../../src/machine/history/secrets.ts";
 import type { HistoryOptions, HistorySettings } from "../../../src/machine/history/settings.ts";
 import { decodeClusterHistory, NO_HISTORY_OPTIONS } from "../../../src/machine/history/settings.ts";
 import { nxSessionId } from "../../../src/machine/locks/polling/nx-request.ts";
@@ -24,6 +26,9 @@ const OPTIONS: HistoryOptions = {
   keepMs: 5,
   bytesMax: 1e8,
 };
+
+const SECRET = "key";
+const digest = (owner: string): string => ownerDigest(owner, SECRET);
 
 function configure(version: number, changes: Partial<HistorySettings> = {}): Operation {
   return {
@@ -295,12 +300,36 @@ suite("machine/history", (test) => {
     rig.pass(5_000).apply();
     const batch = { ...batchOf("s", 0, []), events: eventsOf(rig) };
     const ownersIn = (form: OwnerForm): string[] =>
-      [...new Set(withOwnerForm(batch, form).events.map(({ owner }) => owner))].slice(1);
+      [...new Set(withOwnerForm(batch, form, SECRET).events.map(({ owner }) => owner))].slice(1);
 
     const [names, values] = [["ann", "bob", "eve"], [1, 2, 3, 4, 5].map((one) => `secret-${one}`)];
     assert.equal(ownersIn("text"), [...names, ...values]);
-    assert.equal(ownersIn("names"), [...names, ...values.map(ownerDigest)]);
-    assert.equal(ownersIn("digest"), [...names, ...values].map(ownerDigest));
+    assert.equal(ownersIn("names"), [...names, ...values.map(digest)]);
+    assert.equal(ownersIn("digest"), [...names, ...values].map(digest));
+  });
+
+  test("a digest is the HMAC-SHA-256 of RFC 4231", () => {
+    assert.is(
+      ownerDigest("what do ya want for nothing?", "Jefe"),
+      "hmac:5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843",
+    );
+  });
+
+  test("a second secret does not replace the first", () => {
+    const rig = new LockRig();
+    rig.apply({ kind: "history-secret", secret: "a" }, { kind: "history-secret", secret: "b" });
+
+    assert.is(rig.machine.inspect.document("history-secrets"), '["a"]');
+  });
+
+  test("a restored cluster also knows the interim secret of the cluster that it has replaced", () => {
+    const old = new Map([2, 1].map((node) => [node, { id: `d${node}`, isRemoved: false }]));
+    const replaces = replacedEntries({ name: "old", identity: "1f" }, old);
+    const before = { historySecrets: "", roster: { directories: old, replaces: [] } };
+    const after = { historySecrets: '["new"]', roster: { directories: new Map(), replaces } };
+
+    assert.equal(allSecrets(after), ["new", currentSecret(before, FEATURES.keyedDigests - 1)]);
+    assert.is(currentSecret(before, FEATURES.keyedDigests), null);
   });
 
   test("an event that was recorded without the kind of its owner is stored with a digest", () => {
@@ -308,7 +337,7 @@ suite("machine/history", (test) => {
     rig.acquire("k", "ann");
     const batch = { ...batchOf("s", 0, []), events: eventsOf(rig) };
 
-    assert.is(withOwnerForm(batch, "names").events.at(-1)?.owner, ownerDigest("ann"));
+    assert.is(withOwnerForm(batch, "names", SECRET).events.at(-1)?.owner, digest("ann"));
   });
 
   test("if the history stores owners as digests, the error for a deadlock reveals no owner", () => {
@@ -316,7 +345,7 @@ suite("machine/history", (test) => {
       { kind: "deadlock", owner: "secret", detail: "DEADLOCK secret -> b -> secret" },
     ]);
 
-    assert.not.match(JSON.stringify(withOwnerForm(batch, "digest")), "secret");
+    assert.not.match(JSON.stringify(withOwnerForm(batch, "digest", SECRET)), "secret");
   });
 
   test("a group ignores history settings that are older than its own", () => {
