@@ -91,7 +91,8 @@ function recordOf(
   const { value } = row;
   const client = (typeof lock === "string" && lock) || row.client;
   if (row.tokenEpoch === NO_TOKEN_EPOCH) return { type: "data", db, key, value, ttlMs };
-  return { type: "lock", db, key, value, ttlMs, client };
+  const isPlain = row.isPlain === true && lock === undefined;
+  return { type: isPlain ? "plain" : "lock", db, key, value, ttlMs, client };
 }
 
 /** Collects the holder and lock rows by key, because they may come before or after their item. */

@@ -471,7 +471,7 @@ suite("wire/entry-codec", (test) => {
     assert.equal(encodeEntry(backupEntry), bytes);
   });
 
-  test("the secrets of the history have their golden bytes", () => {
+  test("the secrets of the history and restored plain keys have their golden bytes", () => {
     const bytes = golden("log-v2/history-secrets", () => encodeEntry(historySecretEntry));
 
     assert.equal(decodeEntry(bytes), historySecretEntry);

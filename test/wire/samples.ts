@@ -291,6 +291,7 @@ const fields: {
         records: fc.array(
           fc.oneof(
             recordOf({ type: tag("lock"), ...keyFields, value: text, ttlMs: row, client: text }),
+            recordOf({ type: tag("plain"), ...keyFields, value: text, ttlMs: row, client: text }),
             recordOf({ type: tag("secrets"), secrets: texts }),
             recordOf({ type: tag("user"), name: text, fields: texts }),
           ),

@@ -17,6 +17,7 @@ export function digestItem(digest: Digest, item: Item): void {
   digest.addNumber(item.sinceMs);
   digest.addNumber(item.writtenMs);
   if (item.client !== "") digest.addString(item.client);
+  if (item.isPlain) digest.addNumber(1);
   const exclusiveHolder = lockOf(item)?.exclusiveHolder ?? null;
   if (exclusiveHolder !== null) digestRecord(digest, exclusiveHolder);
 }

@@ -27,6 +27,9 @@ export const NO_STRING = "\u0100";
  */
 export const NO_TOKEN_EPOCH = 0x1_0000;
 
+/** The stored `tokenEpoch` of a plain key is larger by this, so that other rows keep their released format. */
+const PLAIN_EPOCHS = 0x2_0000;
+
 /** The lock record of a key, which holds the lock state that the item does not. See `locks/lock-records.ts`. */
 export interface ItemLock {
   item: Item | null;
@@ -61,12 +64,14 @@ export class Item implements HeapItem {
    * stored row.
    */
   storedMark = NOT_STORED;
-  /** Null for a plain key. */
+  /** Null for a key without a lock record. */
   lock: ItemLock | null = null;
   /** Null for a string. */
   content: Content | null = null;
   /** The client that wrote this value of a string key. Empty for LOCK.ACQUIRE, whose holder record names the client. */
   client: ClientIdentity = "";
+  /** True for a string that was written without a condition, see `plain-keys.ts`. */
+  isPlain = false;
 
   constructor(db: number, row: number, key: string, value: string) {
     this.db = db;
@@ -97,19 +102,25 @@ export class Item implements HeapItem {
 }
 
 /** A string key: an exclusive lock whose owner is the value. */
-export const STRING_ROW = rowFormat((fields, from: Item) => ({
+export const STRING_ROW = rowFormat((fields, from: Item) => withPlainFlag({
   kind: "string" as const,
   row: fields.varint(from.row),
   db: fields.db(from.db),
   key: fields.text(from.key),
   value: fields.text(from.value),
   deadlineMs: fields.number(from.deadlineMs),
-  tokenEpoch: fields.varint(from.tokenEpoch),
+  tokenEpoch: fields.varint(from.tokenEpoch + (from.isPlain ? PLAIN_EPOCHS : 0)),
   tokenCounter: fields.varint(from.tokenCounter),
   sinceMs: fields.number(from.sinceMs),
   writtenMs: fields.number(from.writtenMs),
   client: fields.lastText(from.client),
 }));
+
+function withPlainFlag<Row extends { tokenEpoch: number }>(row: Row): Row & { isPlain?: true } {
+  if (row.tokenEpoch < PLAIN_EPOCHS) return row;
+  row.tokenEpoch -= PLAIN_EPOCHS;
+  return Object.assign(row, { isPlain: true } as const);
+}
 
 const CONTENT_TYPES = Object.keys(CONTENTS) as [ContentType, ...ContentType[]];
 

@@ -18,6 +18,7 @@ export type UndoRecord =
       readonly item: Item;
       readonly value: string;
       readonly client: ClientIdentity;
+      readonly isPlain: boolean;
       readonly deadlineMs: Millis;
       readonly tokenEpoch: number;
       readonly tokenCounter: number;
@@ -68,6 +69,7 @@ export function changeOf(item: Item): UndoRecord {
     item,
     value: item.value,
     client: item.client,
+    isPlain: item.isPlain,
     deadlineMs: item.deadlineMs,
     tokenEpoch: item.tokenEpoch,
     tokenCounter: item.tokenCounter,

@@ -95,6 +95,7 @@ export class UndoTracker {
         database.setDeadline(item, record.deadlineMs);
         database.setValue(item, record.value);
         database.setClient(item, record.client);
+        item.isPlain = record.isPlain;
         item.tokenEpoch = record.tokenEpoch;
         item.tokenCounter = record.tokenCounter;
         item.sinceMs = record.sinceMs;

@@ -75,12 +75,15 @@ export const loadedRecord = unionOf("type", {
   "leased-hash": { db, key, ttlMs, fields: listOf(recordOf({ field: value, value, ttlMs })) },
   /** The secrets of the history, for group 0. */
   secrets: { secrets: texts },
+  /** A `lock` that was written without a condition, see `plain-keys.ts`. */
+  plain: { db, key, value, ttlMs, client: value },
 });
 
 export type LoadedRecord = ReturnType<typeof loadedRecord.read>;
 
 /** Returns the feature level that a node needs to decode these records. */
 export function levelOfRecords(records: readonly LoadedRecord[]): number {
+  if (records.some(({ type }) => type === "plain")) return FEATURES.plainSetsUnrecorded;
   return records.some(({ type }) => type === "secrets") ? FEATURES.keyedDigests : 0;
 }
 

@@ -104,8 +104,9 @@ function loadKey(keyspace: Keyspace, record: Exclude<LoadedKey, { type: "options
     return;
   }
   const deadlineMs = deadlineOf(keyspace, record.ttlMs);
-  if (record.type === "lock") {
-    keyspace.create(db, key, record.value, deadlineMs, record.client);
+  if (record.type === "lock" || record.type === "plain") {
+    const isPlain = record.type === "plain" && keyspace.plainKeys.isPlainWrite(record, null);
+    keyspace.create(db, key, record.value, deadlineMs, record.client, isPlain);
   } else if (record.type === "data") {
     keyspace.writeData({ db, key, item: null }, record.value, deadlineMs);
   } else if (record.type === "leased-hash") {

@@ -7,8 +7,10 @@ import type { HistoryEvent, OutboxView } from "../../../src/base/history-sink.ts
 import { HISTORY_END_KINDS } from "../../../src/base/history-sink.ts";
 import type { GroupId, LogIndex } from "../../../src/base/ids.ts";
 import type { LockEvent } from "../../../src/machine/events.ts";
+import { FEATURES } from "../../../src/machine/feature-level.ts";
 import type { Machine } from "../../../src/machine/machine.ts";
 import { isTenantDatabase } from "../../../src/machine/namespace.ts";
+import type { Operation } from "../../../src/machine/operation.ts";
 import { findSilentLoss } from "../../history/accounting.ts";
 import type { MemorySink, StoredStream } from "../memory-sink.ts";
 import type { Checker, Step } from "./checker.ts";
@@ -16,11 +18,17 @@ import { Violation } from "./checker.ts";
 
 const ENDS: readonly string[] = HISTORY_END_KINDS;
 
+interface Published {
+  readonly text: string;
+  /** Allowed by history.md: "A key that is written without a condition is not recorded" */
+  readonly isOptional: boolean;
+}
+
 /** The events of one log entry, which have the sequence numbers above `after` and up to `last`. */
 interface Recorded {
   readonly after: number;
   readonly last: number;
-  readonly published: readonly string[];
+  readonly published: readonly Published[];
 }
 
 interface GroupModel extends Pick<OutboxView, "stream" | "sequence" | "sinks" | "bytes"> {
@@ -34,6 +42,8 @@ export class StoredHistory implements Checker {
   readonly name = "history holds every event once, or a gap [H1]";
   readonly #groups = new Map<GroupId, GroupModel>();
   readonly #sinks: ReadonlyMap<string, MemorySink>;
+  /** The holds that may have begun with an unconditional write. */
+  readonly #plainHolds = new Set<string>();
 
   constructor(sinks: ReadonlyMap<string, MemorySink>) {
     this.#sinks = sinks;
@@ -52,7 +62,7 @@ export class StoredHistory implements Checker {
     const before = this.#groups.get(step.group);
     const entries = before?.entries ?? [];
     const published = (step.events?.list ?? []).flatMap((event) =>
-      "client" in event ? [showPublished(event)] : [],
+      "client" in event ? [{ text: showPublished(event), isOptional: this.#mayBePlain(event, step) }] : [],
     );
     if (before !== undefined && before.sinks.length > 0 && sinks.length > 0) {
       entries.push({ after: before.sequence, last: sequence, published });
@@ -68,6 +78,15 @@ export class StoredHistory implements Checker {
       bytes,
       entries,
     });
+  }
+
+  #mayBePlain(event: LockEvent, { entry, machine }: Extract<Step, { kind: "applied" }>): boolean {
+    const { kind, db, key, token, session } = event;
+    const hold = `${db} ${key} ${token}`;
+    if (session !== "" || (machine as Machine).level < FEATURES.plainSetsUnrecorded) return false;
+    if (kind === "acquired" && entry.operations.some((one) => mayWritePlainly(one, key)))
+      this.#plainHolds.add(hold);
+    return this.#plainHolds.has(hold);
   }
 
   /** Says what has not been exported or trimmed yet, or returns null. */
@@ -125,11 +144,14 @@ export class StoredHistory implements Checker {
       if (found.some((event) => event === undefined || event.loss?.missing !== undefined)) continue;
       let next = 0;
       for (const event of found as HistoryEvent[]) {
-        if (showStored(event) === published[next]) next += 1;
-        else if (!isUnpublished(event))
-          fail(`has ${showStored(event)} instead of ${published[next]}`);
+        const text = showStored(event);
+        let at = next;
+        while (published[at]?.isOptional === true && published[at]?.text !== text) at += 1;
+        if (published[at]?.text === text) next = at + 1;
+        else if (!isUnpublished(event)) fail(`has ${text} instead of ${published[at]?.text}`);
       }
-      if (next < published.length) fail(`lacks ${published[next]}`);
+      const lacking = published.slice(next).find(({ isOptional }) => !isOptional);
+      if (lacking !== undefined) fail(`lacks ${lacking.text}`);
     }
   }
 
@@ -162,6 +184,27 @@ export class StoredHistory implements Checker {
     if (unfinished.length > 0 && machines.every(({ inspect }) => inspect.waiterCount === 0)) {
       throw new Violation(this.name, `the wait ${unfinished[0]} has no outcome`);
     }
+  }
+}
+
+function mayWritePlainly(operation: Operation, key: string): boolean {
+  if ("operation" in operation) return mayWritePlainly(operation.operation, key);
+  switch (operation.kind) {
+    case "transaction":
+      return operation.operations.some((part) => mayWritePlainly(part, key));
+    case "set":
+      return operation.key === key && operation.when !== "nx";
+    case "mset":
+      return !operation.onlyIfNone && operation.keys.includes(key);
+    case "append":
+      return operation.key === key;
+    case "rename":
+    case "copy":
+      return operation.newKey === key;
+    case "command":
+      return operation.args.includes(key);
+    default:
+      return ["eval", "recovery-step", "abandon-load"].includes(operation.kind);
   }
 }
 
