@@ -9,7 +9,7 @@ import type { Entry } from "../../src/machine/entry.ts";
 import { SCRIPT_BODY_NEEDED } from "../../src/machine/error-replies.ts";
 import type { LockKeyOperation, LockOperation } from "../../src/machine/locks/lock-operation.ts";
 import type { Operation } from "../../src/machine/operation.ts";
-import { isWrite } from "../../src/machine/operations/table.ts";
+import { isWrite, operationKeys } from "../../src/machine/operations/table.ts";
 import { encodeMark, markOfKey } from "../../src/machine/receipts/key-marks.ts";
 import type { ScriptRow } from "../../src/machine/script/script-cache.ts";
 import type { StateRow } from "../../src/machine/checkpoint/state.ts";
@@ -40,6 +40,12 @@ const OVERHEAD_BYTES = 256;
 
 /** The token epoch of a counter, which is not a lock. */
 const COUNTER = 0x1_0000;
+
+/** The reads after which a script's write of the same key takes a lock. */
+const CHECKS: ReadonlySet<Operation["kind"]> = new Set([
+  ...(["get", "getex", "mget", "strlen", "ttl", "exists", "touch", "type"] as const),
+  ...(["lock-info", "lock-token"] as const),
+]);
 
 const FULL = errorReply(
   "OOM command not allowed: the keys and values of the group take all the memory they may",
@@ -74,6 +80,8 @@ export class MachineTwin {
   #nowMs = 0;
   #wallMs = 0;
   #reading = false;
+  /** The keys that the running script has read. */
+  #checked: string[] = [];
 
   constructor(limits: TwinLimits) {
     this.#limits = limits;
@@ -189,10 +197,14 @@ export class MachineTwin {
     return undefined;
   }
 
-  #write(db: number, name: string, value: string, deadlineMs: number, regrant = false): void {
+  #write(db: number, name: string, value: string, deadlineMs: number, regrant = false, isConditional = false): void {
     const found = this.#find(db, name);
     const granted = regrant || found?.value !== value;
     const staysCounter = !regrant && found?.tokenEpoch === COUNTER && /^-?\d+(\.\d+)?$/.test(value);
+    const isPlain =
+      found !== undefined && found.tokenEpoch !== COUNTER
+        ? found.isPlain === true
+        : !isConditional && !this.#checked.includes(`${db} ${name}`);
     if (granted) this.#state.tokenCounter += 1;
     const key: Key = {
       kind: "string",
@@ -206,12 +218,15 @@ export class MachineTwin {
       sinceMs: granted ? this.#nowMs : found.sinceMs,
       writtenMs: this.#nowMs,
       client: "",
+      ...(isPlain && !staysCounter ? { isPlain } : {}),
     };
     this.#state.keys = [...this.#state.keys.filter((one) => one !== found), key];
   }
 
   #setEpoch(db: number, name: string, tokenEpoch: number): void {
-    Object.assign(this.#find(db, name) ?? {}, { tokenEpoch });
+    const found = this.#find(db, name);
+    Object.assign(found ?? {}, { tokenEpoch });
+    if (tokenEpoch === COUNTER) delete found?.isPlain;
   }
 
   /** Returns the deadline to store, or "past" if the key must be deleted. */
@@ -326,7 +341,7 @@ export class MachineTwin {
       if (!this.#fitsValue(db, key, value)) return FULL;
       const deadline = this.#deadline(operation, found?.deadlineMs ?? 0);
       if (deadline === "past") this.#delete(db, key);
-      else this.#write(db, key, value, deadline);
+      else this.#write(db, key, value, deadline, false, when !== "always" && when !== "xx");
     }
     if (answer === "old") return old;
     if (answer === "integer") return holds ? 1 : 0;
@@ -342,7 +357,7 @@ export class MachineTwin {
       if (growth > 0 && !this.#fits(grown)) return FULL;
     }
     keys.forEach((key, index) => {
-      this.#write(db, key, values[index] ?? "", 0);
+      this.#write(db, key, values[index] ?? "", 0, false, onlyIfNone);
     });
     return onlyIfNone ? 1 : OK;
   }
@@ -433,7 +448,7 @@ export class MachineTwin {
       const growth = newKey.length - key.length;
       if (this.#find(db, newKey) === undefined && !this.#fits(growth)) return FULL;
       this.#remove(found);
-      this.#write(db, newKey, found.value, found.deadlineMs, true);
+      this.#write(db, newKey, found.value, found.deadlineMs, true, onlyIfNone || !found.isPlain);
       this.#setEpoch(db, newKey, found.tokenEpoch);
     }
     return onlyIfNone ? 1 : OK;
@@ -447,7 +462,7 @@ export class MachineTwin {
     if (found === undefined) return 0;
     if (this.#find(newDb, newKey) && !replace) return 0;
     if (!this.#fits(this.#growth(newDb, newKey, found.value))) return FULL;
-    this.#write(newDb, newKey, found.value, found.deadlineMs, true);
+    this.#write(newDb, newKey, found.value, found.deadlineMs, true, !found.isPlain);
     this.#setEpoch(newDb, newKey, found.tokenEpoch);
     return 1;
   }
@@ -533,6 +548,7 @@ export class MachineTwin {
     this.#script = script;
     const replies = this.#steps(program, operation);
     this.#script = null;
+    this.#checked = [];
     const isOver =
       script.isOverdrawn && this.bytes() > Math.max(script.bytes, this.#limits.stateBytesMax);
     const isFull =
@@ -559,6 +575,9 @@ export class MachineTwin {
       }
       if (readOnly && isWrite(step)) {
         return errorReply("ERR Write commands are not allowed from read-only scripts.");
+      }
+      if (CHECKS.has(step.kind)) {
+        for (const key of operationKeys(step)) this.#checked.push(`${selected} ${key}`);
       }
       return this.#run(("db" in step ? { ...step, db: selected } : step) as Operation);
     });

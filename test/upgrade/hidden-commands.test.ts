@@ -39,7 +39,7 @@ const ADVICE = "add a scenario to test/upgrade/hidden-commands.ts";
 const JSON_WRITERS = [
   ...["counter-mark", "records"].map((name) => `machine/abandon/${name}.ts`),
   "machine/cluster/member-directories.ts",
-  ...["outbox", "settings"].map((name) => `machine/history/${name}.ts`),
+  ...["outbox", "secrets", "settings"].map((name) => `machine/history/${name}.ts`),
   "machine/keyspace/tenant-quotas.ts",
   "machine/locks/pops/elements.ts",
   ...["map-operations", "ownership", "packet"].map((name) => `machine/moves/${name}.ts`),

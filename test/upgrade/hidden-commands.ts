@@ -38,7 +38,7 @@ import {
   WAIT,
   withOptions,
 } from "../machine/locks/lock-rig.ts";
-import { bodyOf, database, lock, scan } from "../machine/machine-fixture.ts";
+import { bodyOf, database, lock, scan, set } from "../machine/machine-fixture.ts";
 import { abandonEntry, recoveryEntry } from "../wire/internal-samples.ts";
 import type { Recorder } from "./transcript.ts";
 
@@ -461,6 +461,13 @@ function history(log: Recorder): void {
   log.run(releasing("k", "a"), 1);
 }
 
+/** The seed of a split carries the secrets, and the row of a plain key has its mark. */
+function historySecrets(log: Recorder): void {
+  log.run({ kind: "history-secret", secret: "0f1e" });
+  log.run(set("session", "a"));
+  splitWithIdentity(log);
+}
+
 function historyLosses(log: Recorder): void {
   const options = {
     id: "a1",
@@ -674,4 +681,5 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "first-vote", level: 17, run: firstVote },
   { name: "level-hold", level: 17, run: levelHold },
   { name: "slots-move-arrivals", level: 18, run: moves },
+  { name: "history-secrets", level: 19, run: historySecrets },
 ];

@@ -203,7 +203,13 @@ export const historySecretEntry: Entry = {
     {
       kind: "recovery-step",
       id: "old@1f",
-      step: { name: "load", records: [{ type: "secrets", secrets: ["0f1e", "2d3c"] }, { type: "plain", db: 1, key: "k", value: "v", ttlMs: 300, client: "" }] },
+      step: {
+        name: "load",
+        records: [
+          { type: "secrets", secrets: ["0f1e", "2d3c"] },
+          { type: "plain", db: 1, key: "k", value: "v", ttlMs: 300, client: "" },
+        ],
+      },
     },
   ],
 };

@@ -1,5 +1,6 @@
 /** Values to encode: one generator for each kind of operation and state row, and fixed samples. */
 import fc from "fast-check";
+import { NO_TOKEN_EPOCH } from "../../src/machine/keyspace/item.ts";
 import { KeySlots } from "../../src/base/slots/key-slots.ts";
 import type { Entry, OperationOrigin, Proposal, ProposalName } from "../../src/machine/entry.ts";
 import { NO_ORIGINS } from "../../src/machine/entry.ts";
@@ -452,7 +453,7 @@ const storedReplies = fc
   });
 
 const notice = fc.record({ reason: text, address: text, atMs: time }, { noNullPrototype: true });
-const grantFields = { tokenEpoch: row, tokenCounter: row, deadlineMs: time };
+const grantFields = { tokenEpoch: fc.nat(NO_TOKEN_EPOCH), tokenCounter: row, deadlineMs: time };
 
 const waiterFields = {
   row,

@@ -102,19 +102,21 @@ export class Item implements HeapItem {
 }
 
 /** A string key: an exclusive lock whose owner is the value. */
-export const STRING_ROW = rowFormat((fields, from: Item) => withPlainFlag({
-  kind: "string" as const,
-  row: fields.varint(from.row),
-  db: fields.db(from.db),
-  key: fields.text(from.key),
-  value: fields.text(from.value),
-  deadlineMs: fields.number(from.deadlineMs),
-  tokenEpoch: fields.varint(from.tokenEpoch + (from.isPlain ? PLAIN_EPOCHS : 0)),
-  tokenCounter: fields.varint(from.tokenCounter),
-  sinceMs: fields.number(from.sinceMs),
-  writtenMs: fields.number(from.writtenMs),
-  client: fields.lastText(from.client),
-}));
+export const STRING_ROW = rowFormat((fields, from: Item) =>
+  withPlainFlag({
+    kind: "string" as const,
+    row: fields.varint(from.row),
+    db: fields.db(from.db),
+    key: fields.text(from.key),
+    value: fields.text(from.value),
+    deadlineMs: fields.number(from.deadlineMs),
+    tokenEpoch: fields.varint(from.tokenEpoch + (from.isPlain ? PLAIN_EPOCHS : 0)),
+    tokenCounter: fields.varint(from.tokenCounter),
+    sinceMs: fields.number(from.sinceMs),
+    writtenMs: fields.number(from.writtenMs),
+    client: fields.lastText(from.client),
+  }),
+);
 
 function withPlainFlag<Row extends { tokenEpoch: number }>(row: Row): Row & { isPlain?: true } {
   if (row.tokenEpoch < PLAIN_EPOCHS) return row;

@@ -22,12 +22,17 @@ function command(line: string): Operation {
   return planned.operation;
 }
 
-const script = (...lines: string[]): Operation => evaluation({ steps: lines.map(command), end: "done" });
+const script = (...lines: string[]): Operation =>
+  evaluation({ steps: lines.map(command), end: "done" });
 
 function transaction(watchedKeys: string[], ...lines: string[]): (rig: LockRig) => Operation {
   return (rig) => {
     const watched = watchedKeys.map((key) => {
-      return { db: 0, key, version: rig.read({ kind: "version", db: 0, key }) as string };
+      return {
+        db: 0,
+        key,
+        version: String(rig.read({ kind: "command", db: 0, args: ["watch", key] })),
+      };
     });
     return { kind: "transaction", watched, operations: lines.map(command) } as Operation;
   };
@@ -44,7 +49,9 @@ function run(rig: LockRig, actions: readonly Action[]): void {
 
 function eventsOf({ machine }: Pick<LockRig, "machine">): string[] {
   const { events = [] } = machine.inspect.outbox.read(0, 1_000) ?? {};
-  return events.flatMap(({ kind, key, owner }) => (kind === "admin" ? [] : `${kind} ${key} ${owner}`));
+  return events.flatMap(({ kind, key, owner }) =>
+    kind === "admin" ? [] : `${kind} ${key} ${owner}`,
+  );
 }
 
 function newRig(level: number = FEATURES.plainSetsUnrecorded): LockRig {
@@ -68,8 +75,12 @@ const CREATIONS: readonly Action[] = [
 ];
 
 const SEQUELS: readonly (readonly Action[])[] = [
-  ...["DEL k", "GETDEL k", "EXPIRE k 5", "GETEX k EX 5", "PERSIST k", "FLUSHALL"].map((one) => [one]),
-  ...["SET k a EX 5", "SET k b EX 5", "SET k b XX EX 5", "MSET k b", "APPEND k b"].map((one) => [one]),
+  ...["DEL k", "GETDEL k", "EXPIRE k 5", "GETEX k EX 5", "PERSIST k", "FLUSHALL"].map((one) => [
+    one,
+  ]),
+  ...["SET k a EX 5", "SET k b EX 5", "SET k b XX EX 5", "MSET k b", "APPEND k b"].map((one) => [
+    one,
+  ]),
   ["RENAME k other", "DEL other"],
   ["COPY k other", "DEL other"],
   ["SET k 1", "INCR k", "SET k b EX 5"],
@@ -87,7 +98,9 @@ suite("machine/plain-keys", (test) => {
 
   test("a SET after a check of its key takes a lock, which is recorded", () => {
     for (const acquisition of [
-      ...["GET k", "EXISTS k", "PTTL k", "MGET j k"].map((check) => script(check, "SET k a PX 500")),
+      ...["GET k", "EXISTS k", "PTTL k", "MGET j k"].map((check) =>
+        script(check, "SET k a PX 500"),
+      ),
       transaction(["k"], "SET k a PX 500"),
       "SET k a NX PX 500",
     ])
@@ -102,7 +115,12 @@ suite("machine/plain-keys", (test) => {
   });
 
   test("a write that overwrites a lock is recorded, and so is the new hold", () => {
-    for (const overwrite of [["SET k b"], ["MSET k b"], ["GETSET k b"], ["SET j b", "RENAME j k"]]) {
+    for (const overwrite of [
+      ["SET k b"],
+      ["MSET k b"],
+      ["GETSET k b"],
+      ["SET j b", "RENAME j k"],
+    ]) {
       assert.equal(recorded(["SET k a NX", ...overwrite, "DEL k"]), [
         ...["granted k a", "broken k a", "granted k b", "released k b"],
       ]);
@@ -134,10 +152,16 @@ suite("machine/plain-keys", (test) => {
     const [rig, disk] = [newRig(), new Disk()];
     run(rig, [HISTORY_ON, "SET plain a EX 9", "SET lock a NX EX 9"]);
     const rows = disk.write(rig.machine).changed.filter(isItemRow);
-    assert.equal(rows.map((row) => decodeStateRow(encodeStateRow(row))), rows);
+    assert.equal(
+      rows.map((row) => decodeStateRow(encodeStateRow(row))),
+      rows,
+    );
     assert.equal(decodePacket(`[{},[${encodePacketRows(rows)}]]`).rows, rows);
     const records = [...recordsOf({ nowMs: rig.nowMs, rows: () => rows }, 0)];
-    assert.equal(records.map(({ type }) => type), ["plain", "lock"]);
+    assert.equal(
+      records.map(({ type }) => type),
+      ["plain", "lock"],
+    );
 
     const machine = disk.restore();
     const later = { nowMs: rig.nowMs + 100_000, wallMs: 0, operations: [] };
@@ -145,7 +169,10 @@ suite("machine/plain-keys", (test) => {
     assert.equal(eventsOf({ machine }), ["granted lock a", "expired lock a"]);
 
     const floor = { tokenCounter: 100, nextRow: 100, lockVersion: 100 };
-    const steps = [{ name: "begin", floor }, { name: "finish", holdMs: 0, records }] as const;
+    const steps = [
+      { name: "begin", floor },
+      { name: "finish", holdMs: 0, records },
+    ] as const;
     assert.equal(recorded(steps.map((step) => ({ kind: "recovery-step", id: "old", step }))), [
       ...["granted lock a", "expired lock a"],
     ]);

@@ -62,7 +62,9 @@ export class StoredHistory implements Checker {
     const before = this.#groups.get(step.group);
     const entries = before?.entries ?? [];
     const published = (step.events?.list ?? []).flatMap((event) =>
-      "client" in event ? [{ text: showPublished(event), isOptional: this.#mayBePlain(event, step) }] : [],
+      "client" in event
+        ? [{ text: showPublished(event), isOptional: this.#mayBePlain(event, step) }]
+        : [],
     );
     if (before !== undefined && before.sinks.length > 0 && sinks.length > 0) {
       entries.push({ after: before.sequence, last: sequence, published });
@@ -189,23 +191,14 @@ export class StoredHistory implements Checker {
 
 function mayWritePlainly(operation: Operation, key: string): boolean {
   if ("operation" in operation) return mayWritePlainly(operation.operation, key);
-  switch (operation.kind) {
-    case "transaction":
-      return operation.operations.some((part) => mayWritePlainly(part, key));
-    case "set":
-      return operation.key === key && operation.when !== "nx";
-    case "mset":
-      return !operation.onlyIfNone && operation.keys.includes(key);
-    case "append":
-      return operation.key === key;
-    case "rename":
-    case "copy":
-      return operation.newKey === key;
-    case "command":
-      return operation.args.includes(key);
-    default:
-      return ["eval", "recovery-step", "abandon-load"].includes(operation.kind);
-  }
+  const { kind } = operation;
+  if (kind === "transaction") return operation.operations.some((one) => mayWritePlainly(one, key));
+  if (kind === "set") return operation.key === key && operation.when !== "nx";
+  if (kind === "mset") return !operation.onlyIfNone && operation.keys.includes(key);
+  if (kind === "append") return operation.key === key;
+  if (kind === "rename" || kind === "copy") return operation.newKey === key;
+  if (kind === "command") return operation.args.includes(key);
+  return kind === "eval" || kind === "recovery-step" || kind === "abandon-load";
 }
 
 function hasMovedInFromHistory({ transfers }: Extract<Step, { kind: "applied" }>): boolean {
