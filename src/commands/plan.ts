@@ -157,6 +157,7 @@ export type LockPlan =
       readonly operation: LockStateOperation;
       readonly version: number;
       readonly waitMs: Millis;
+      readonly finish?: (reply: Reply) => Reply;
     }
   /** LOCK.TICKET: reads a ticket. A pending ticket is read again after each change, for up to `waitMs`. */
   | {

@@ -38,6 +38,8 @@ export interface Session {
   refusedLoginDb?: number;
   /** The user's permissions, or null if the user is unrestricted. */
   access: SessionAccess | null;
+  /** True if the user inspects a tenant from outside it. */
+  readonly isVisitor?: boolean;
   noEvict: boolean;
   noTouch: boolean;
   /** Null outside MULTI. */

@@ -28,6 +28,8 @@ interface Definition extends CommandMetadata {
   readonly run?: (keyspace: Keyspace, args: readonly string[], db: number) => Reply;
   /** Parses a data command that has its own kind of operation. */
   readonly parse?: (args: readonly string[], db: number, inScript?: boolean) => Parsed;
+  /** Set if the reply lists holders or waiters, whose owners may be values; see `lock/hidden-values.ts`. */
+  readonly showsOwners?: true;
   /** Handles a call from a script, for commands that have neither `run` nor `parse`. */
   readonly script?: (args: readonly string[], db: number, level: number) => ScriptCommand;
   /**

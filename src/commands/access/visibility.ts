@@ -4,6 +4,7 @@ import type { HistoryStatus } from "../../base/history-sink.ts";
 import { isTenantDatabase, listingDatabase } from "../../machine/namespace.ts";
 import { exampleOf } from "../../statistics/name-pattern.ts";
 import { connectionSpecs } from "../redis/connection.ts";
+import { getSpecs } from "../data/get.ts";
 import type { CommandMetadata } from "../metadata.ts";
 import type { SessionAccess } from "../session.ts";
 import { keyAt } from "../spec.ts";
@@ -13,6 +14,7 @@ import { tenantSpec } from "./tenant.ts";
 export interface Viewer {
   readonly db: number;
   readonly access?: SessionAccess | null;
+  readonly isVisitor?: boolean;
 }
 
 function specNamed(specs: readonly CommandMetadata[], name: string): CommandMetadata {
@@ -36,7 +38,16 @@ const READ_KEY: CommandMetadata = {
   keySpecs: [keyAt(1, ["RO", "access"])],
 };
 
-/** True if the viewer may see the owners of a lock. An owner is the value of its key. */
+/** GET without its key, whose permission is checked separately. */
+const GET: CommandMetadata = { ...specNamed(getSpecs, "get"), keySpecs: [] };
+
+/** True if the viewer may also see the owners that are values of keys. Nobody outside a tenant can GET its keys. */
+export function maySeeValues({ db: own, access = null, isVisitor }: Viewer, db: number): boolean {
+  if (isTenantDatabase(db) && (db !== own || isVisitor === true)) return false;
+  return access === null || access.denial(GET, ["get"]) === null;
+}
+
+/** True if the viewer may see a lock, and the names of its owners. */
 export function maySeeLock(viewer: Viewer, db: number, key: string): boolean {
   const { access = null } = viewer;
   if (access === null) return true;

@@ -1,12 +1,14 @@
 /** LOCK.DEADLOCKS, which shows the wait-for graph of all groups and the most recently resolved deadlocks. */
+import { NameSet } from "../../base/collections/name-map.ts";
 import { LOCK_EDGES_SHOWN_MAX } from "../../base/limits.ts";
 import type { MapReply, Reply } from "../../base/reply.ts";
 import type { LockEdge } from "../../machine/locks/lock-views.ts";
+import { HIDDEN_OWNER } from "../../machine/locks/owner-names.ts";
 import type { LockPlan } from "../plan.ts";
 import { firstError } from "../plans.ts";
 import type { CommandSpec } from "../spec.ts";
 import type { Viewer } from "../access/visibility.ts";
-import { maySeeLock } from "../access/visibility.ts";
+import { maySeeLock, maySeeValues } from "../access/visibility.ts";
 
 /**
  * Parses the reply to `lock-edges`. Each wait-for edge is an array of db, key, waiter, arrival, owner, holder,
@@ -31,10 +33,14 @@ export function edgesOf(reply: Reply): LockEdge[] {
 function merge(edges: readonly Reply[], cycles: readonly Reply[], viewer: Viewer): Reply {
   const error = firstError(edges) ?? firstError(cycles);
   if (error !== null) return error;
-  const shown = edges
-    .flatMap(edgesOf)
-    .filter(({ db, key }) => maySeeLock(viewer, db, key))
-    .slice(0, LOCK_EDGES_SHOWN_MAX);
+  const visible = edges.flatMap(edgesOf).filter(({ db, key }) => maySeeLock(viewer, db, key));
+  // Only LOCK.* commands wait in the graph, so a holder that also waits has a name. Any other may be a value.
+  const names = new NameSet(visible.map(({ db, owner }) => `${db} ${owner}`));
+  const isShown = ({ db, holder, token }: LockEdge): boolean =>
+    token === "" || names.has(`${db} ${holder}`) || maySeeValues(viewer, db);
+  const shown = visible
+    .slice(0, LOCK_EDGES_SHOWN_MAX)
+    .map((edge) => (isShown(edge) ? edge : { ...edge, holder: HIDDEN_OWNER }));
   const deadlocks = newestFirst(cycles).filter((cycle) =>
     maySeeLock(viewer, Number(fieldOf(cycle, "db")), String(fieldOf(cycle, "key"))),
   );

@@ -44,6 +44,7 @@ function isNewer(reply: Reply, version: number): boolean {
 
 export const lockWatchSpec = {
   name: "lock.watch",
+  showsOwners: true,
   arity: -3,
   onSwitch: "blocking",
   allowed: ["tenant"],

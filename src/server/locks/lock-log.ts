@@ -14,6 +14,7 @@ import { isError } from "../../base/reply.ts";
 import type { EventFilter, EventSource } from "../../group/subscriptions.ts";
 import type { LockEvent } from "../../machine/events.ts";
 import { HOLD_END_KINDS } from "../../machine/events.ts";
+import { HIDDEN_OWNER, namesOwner } from "../../machine/locks/owner-names.ts";
 import { listingDatabase } from "../../machine/namespace.ts";
 import type { Operation } from "../../machine/operation.ts";
 import type { LockRequestOperation } from "../../router/lock-replies.ts";
@@ -45,6 +46,7 @@ export interface LockLogLine {
   readonly db: number;
   /** The first key, if the request names several. */
   readonly key: string;
+  /** Never the value of a key. */
   readonly owner: string;
   readonly client: string;
   readonly address: string;
@@ -62,6 +64,8 @@ interface LockName {
 interface Timed extends LockName {
   readonly client: LockLogClient;
   readonly sinceMs: Millis;
+  /** False if the owner is the value of the key. */
+  readonly isName: boolean;
 }
 
 type Finish = (reply: Reply) => Reply;
@@ -138,19 +142,21 @@ export class LockLog {
     client: LockLogClient,
     operation: LockRequestOperation,
     finish: Finish | undefined,
+    isName = true,
   ): Finish | undefined {
     const names = requestedLocks(operation);
     const [first] = names;
     if (first === undefined) return finish;
     if (this.#waitMs > 0) {
       const { db, key, owner } = first;
-      this.#waits.set(client, { db, key, owner, client, sinceMs: this.#clock.monotonicMs() });
+      const sinceMs = this.#clock.monotonicMs();
+      this.#waits.set(client, { db, key, owner, client, sinceMs, isName });
     }
     return (reply) => {
       this.#waits.delete(client);
       // Also record the hold here, because the request may have been evicted from `#requests` during a long wait.
       const isGranted = reply !== null && !isError(reply);
-      if (isGranted) for (const name of names) this.#startHold(name, client);
+      if (isGranted) for (const name of names) this.#startHold(name, client, isName);
       return finish === undefined ? reply : finish(reply);
     };
   }
@@ -166,7 +172,7 @@ export class LockLog {
     if (event.kind === "acquired") {
       const client = this.#requests.get(name)?.client;
       this.#requests.delete(name);
-      if (client !== undefined) this.#startHold(event, client);
+      if (client !== undefined) this.#startHold(event, client, namesOwner(event));
       return;
     }
     this.#holds.delete(name);
@@ -176,13 +182,13 @@ export class LockLog {
   }
 
   /** Starts to watch a hold. A repeated request does not restart it. */
-  #startHold({ db, key, owner }: LockName, client: LockLogClient): void {
+  #startHold({ db, key, owner }: LockName, client: LockLogClient, isName: boolean): void {
     if (this.#holdMs === 0) return;
     const name = textOf({ db, key, owner });
     if (this.#holds.has(name) || this.#longHolds.has(name)) return;
     if (this.#holds.size + this.#longHolds.size >= HOLDS_MAX) return;
     this.#events.want(this.#filter, key);
-    this.#holds.set(name, { db, key, owner, client, sinceMs: this.#clock.monotonicMs() });
+    this.#holds.set(name, { db, key, owner, client, sinceMs: this.#clock.monotonicMs(), isName });
   }
 
   #check(): void {
@@ -205,14 +211,15 @@ export class LockLog {
     }
   }
 
-  #log(event: LockLogLine["event"], { db, key, owner, client, sinceMs }: Timed, end = ""): void {
+  #log(event: LockLogLine["event"], timed: Timed, end = ""): void {
+    const { db, key, owner, client, sinceMs, isName } = timed;
     const { name, address } = client;
     const milliseconds = Math.floor(this.#clock.monotonicMs() - sinceMs);
     this.#write({
       event,
       db: listingDatabase(db),
       key,
-      owner,
+      owner: isName ? owner : HIDDEN_OWNER,
       client: name,
       address,
       milliseconds,

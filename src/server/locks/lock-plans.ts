@@ -124,7 +124,7 @@ export class LockPlans {
       return;
     }
     const waitMs = Math.max(0, plan.waitMs - (connection.stream?.waitedMs() ?? 0));
-    connection.blockedBy(new LockWatch(locks, { ...plan, waitMs }, connection.block(undefined)));
+    connection.blockedBy(new LockWatch(locks, { ...plan, waitMs }, connection.block(plan.finish)));
   }
 
   #ticket(

@@ -37,6 +37,8 @@ export interface Publication {
   readonly origin?: MessageOrigin;
   readonly skipsClusterPort?: boolean;
   readonly accepts?: (viewer: Viewer) => boolean;
+  /** Returns another message for a subscriber that may see only a part of this one, or else null. */
+  readonly redacted?: (viewer: Viewer) => string | null;
 }
 
 /** The maps are live: they may change between two steps. */
@@ -119,7 +121,7 @@ export class FanOut implements Delivery {
   }
 
   *#send(listeners: Listeners, head: readonly string[]): Generator<void, void> {
-    const { channel, message, accepts, skipsClusterPort = false } = this.#publication;
+    const { channel, message, accepts, redacted, skipsClusterPort = false } = this.#publication;
     const text = (this.#message ??= typeof message === "string" ? message : message());
     const frame = new Frame([...head, text], this.#publication.origin);
     for (const [subscriber, since] of listeners) {
@@ -127,7 +129,12 @@ export class FanOut implements Delivery {
       const { session } = subscriber;
       if (!skipsClusterPort || session.listener !== "cluster") {
         this.receivers += 1;
-        if (accepts?.(session) !== false) subscriber.push(frame);
+        if (accepts?.(session) !== false) {
+          const own = redacted?.(session) ?? null;
+          subscriber.push(
+            own === null ? frame : new Frame([...head, own], this.#publication.origin),
+          );
+        }
       }
       this.#stepBytes += VISIT_BYTES + channel.length + text.length;
       if (this.#stepBytes >= STEP_BYTES) yield;

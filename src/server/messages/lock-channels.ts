@@ -6,10 +6,11 @@ import { present } from "../../base/assert.ts";
 import { NameMap } from "../../base/collections/name-map.ts";
 import { LOCK_CHANNEL_PREFIX } from "../../commands/redis/pubsub.ts";
 import type { Viewer } from "../../commands/access/visibility.ts";
-import { maySeeLock } from "../../commands/access/visibility.ts";
+import { maySeeLock, maySeeValues } from "../../commands/access/visibility.ts";
 import type { EventFilter, EventSource } from "../../group/subscriptions.ts";
 import type { LockEvent } from "../../machine/events.ts";
 import { LOCK_KINDS } from "../../machine/events.ts";
+import { HIDDEN_OWNER, namesOwner } from "../../machine/locks/owner-names.ts";
 import { bareName, eventChannel, ownerOf } from "../../machine/namespace.ts";
 import type { Audience, PubSub, SubscriptionKind } from "./pubsub.ts";
 
@@ -34,7 +35,7 @@ export class LockChannels implements Audience {
     this.#source = source;
     this.#publish = (events) => {
       for (const event of events)
-        pubsub.deliverMade(lockChannel(event), event, lockMessage, maySee);
+        pubsub.deliverMade(lockChannel(event), event, lockMessage, maySee, redacted);
     };
     pubsub.watch(this);
   }
@@ -79,6 +80,12 @@ function filterFor(kind: SubscriptionKind, name: string): EventFilter<LockEvent[
 /** True if the viewer may see the event. Each event is checked, so that ACL changes apply to open subscriptions. */
 function maySee(viewer: Viewer, { db, key }: LockEvent): boolean {
   return maySeeLock(viewer, db, key);
+}
+
+/** Returns the message for a viewer that may not read the event's owner, or null for any other viewer. */
+function redacted(viewer: Viewer, event: LockEvent): string | null {
+  if (namesOwner(event) || maySeeValues(viewer, event.db)) return null;
+  return lockMessage({ ...event, owner: HIDDEN_OWNER });
 }
 
 export function lockChannel({ db, key }: LockEvent): string {

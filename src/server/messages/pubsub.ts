@@ -229,9 +229,11 @@ export class PubSub implements Subscriptions {
     subject: Subject,
     make: (subject: Subject) => string,
     maySee?: (viewer: Viewer, subject: Subject) => boolean,
+    redact?: (viewer: Viewer, subject: Subject) => string | null,
   ): number | undefined {
+    const redacted = (viewer: Viewer): string | null => redact?.(viewer, subject) ?? null;
     const accepts = (viewer: Viewer): boolean => maySee?.(viewer, subject) ?? true;
-    return this.#start({ channel, message: () => make(subject), accepts });
+    return this.#start({ channel, message: () => make(subject), accepts, redacted });
   }
 
   #start(publication: Publication, late?: (receivers: number) => void): number | undefined {

@@ -49,7 +49,8 @@ suite(
             [`set-${index}`, `eval-${index}`, `acquire-${index}`],
           );
           for (const line of held) {
-            assert.equal([line["owner"], line["client"]], ["me", `billing-${index}`]);
+            const owner = line["key"] === `acquire-${index}` ? "me" : "(hidden)";
+            assert.equal([line["owner"], line["client"]], [owner, `billing-${index}`]);
             assert.match(String(line["address"]), /^127\.0\.0\.1:\d+$/);
             assert.ok(Number(line["heldMs"]) >= 1_000);
           }
