@@ -121,7 +121,7 @@ async function checkPermissions(node: Paxlock, admin: RespClient): Promise<void>
 /** Queries that depend on how a node writes its events. */
 async function checkRecordedLocks(client: RespClient): Promise<void> {
   const [writer, waiter] = ["w".repeat(2_000), "q".repeat(600)];
-  await client.call("SET", "job:long", writer, "PX", 600_000);
+  await client.call("SET", "job:long", writer, "NX", "PX", 600_000);
   await client.call("LOCK.ACQUIRE", "job:rw", "a", 600_000);
   await client.call("LOCK.ACQUIRE", "job:rw", "a", 600_000, "SHARED");
   await client.call("LOCK.ACQUIRE", "job:rw", "b", 600_000, "SHARED");
