@@ -197,7 +197,14 @@ export class MachineTwin {
     return undefined;
   }
 
-  #write(db: number, name: string, value: string, deadlineMs: number, regrant = false, isConditional = false): void {
+  #write(
+    db: number,
+    name: string,
+    value: string,
+    deadlineMs: number,
+    regrant = false,
+    isConditional = false,
+  ): void {
     const found = this.#find(db, name);
     const granted = regrant || found?.value !== value;
     const staysCounter = !regrant && found?.tokenEpoch === COUNTER && /^-?\d+(\.\d+)?$/.test(value);

@@ -453,7 +453,7 @@ const storedReplies = fc
   });
 
 const notice = fc.record({ reason: text, address: text, atMs: time }, { noNullPrototype: true });
-const grantFields = { tokenEpoch: fc.nat(NO_TOKEN_EPOCH), tokenCounter: row, deadlineMs: time };
+const grantFields = { tokenEpoch: row, tokenCounter: row, deadlineMs: time };
 
 const waiterFields = {
   row,
@@ -502,7 +502,7 @@ const rowFields: {
     key: text,
     value: text,
     deadlineMs: time,
-    tokenEpoch: row,
+    tokenEpoch: fc.nat(NO_TOKEN_EPOCH),
     tokenCounter: row,
     sinceMs: time,
     writtenMs: time,
