@@ -31,7 +31,9 @@ function transaction(watchedKeys: string[], ...lines: string[]): (rig: LockRig) 
       return {
         db: 0,
         key,
-        version: String(rig.read({ kind: "command", db: 0, args: ["watch", key] })),
+        version: String(
+          rig.read({ kind: "command", db: 0, args: ["watch", key], keys: [key], write: false }),
+        ),
       };
     });
     return { kind: "transaction", watched, operations: lines.map(command) } as Operation;
