@@ -289,7 +289,7 @@ suite(
       onStage(async (stage) => {
         const app = await stage.tenant("audit");
         const pair = [
-          ["SET", "Job[1]", "me", ...LEASE],
+          ["SET", "Job[1]", "me", "NX", ...LEASE],
           ["DEL", "Job[1]"],
         ];
         await app.pipeline(Array.from({ length: 501 }, () => pair).flat());
@@ -755,7 +755,9 @@ suite(
             await problems
               .getByText(/Node 2: the certificate "CN=peer" .* expires within 24 h/)
               .waitFor();
-            await redis.pipeline(["a", "b", "c", "d"].map((key) => ["SET", key, "me", ...LEASE]));
+            await redis.pipeline(
+              ["a", "b", "c", "d"].map((key) => ["SET", key, "me", "NX", ...LEASE]),
+            );
             await problems
               .getByText(/History sink .* is failing/)
               .first()
