@@ -7,6 +7,7 @@
 import type { ClientIdentity } from "../base/identity/client-identity.ts";
 import type { CommandName } from "../base/identity/command-name.ts";
 import type { Reply } from "../base/reply.ts";
+import type { Operation } from "../machine/operation.ts";
 import type { KeyWitness } from "./key-witness.ts";
 import type { RequestTrace } from "./request-trace.ts";
 
@@ -32,6 +33,8 @@ export interface ReplySink<Context extends RequestContext = RequestContext> {
   readonly context?: Context | undefined;
   /** For a read: true if it could now see a later write of its pipeline, and so must not be retried. */
   readonly isOvertaken?: (() => boolean) | undefined;
+  /** For a read: returns the operation with which to retry it if a release follows it [S12], and otherwise null. */
+  fencedRepeat?(operation: Operation): Operation | null;
 }
 
 /**

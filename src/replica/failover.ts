@@ -89,7 +89,7 @@ export class Failover {
       else if (nextIndex <= proposals.lastIndex && sink.isOvertaken?.() === true)
         sink.resolve(errors.READ_LOST);
       else {
-        batch.addRead(operation, sink);
+        batch.addRead(sink.fencedRepeat?.(operation) ?? operation, sink);
         batch.sinceTick = Math.min(batch.sinceTick, sinceTick);
       }
     }

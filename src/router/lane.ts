@@ -1,4 +1,5 @@
 /** The state with which the router keeps the requests of one connection in order: see `router.ts`. */
+import type { CommandName } from "../base/identity/command-name.ts";
 import type { GroupId } from "../base/ids.ts";
 import type { KeySlot } from "../base/slots/key-slots.ts";
 import { keySlot } from "../base/slots/key-slots.ts";
@@ -7,7 +8,11 @@ import { isError } from "../base/reply.ts";
 import { slotsOf } from "../machine/operations/table.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { ReplySink, RequestContext } from "../group/request.ts";
-import { rejectionOfWrite, resultOfWrite } from "./resends.ts";
+import { mayHaveFailed } from "../group/reply-outcome.ts";
+import type { Rank } from "./release-rank.ts";
+import { RANK } from "./release-rank.ts";
+import type { ReadName } from "./resends.ts";
+import { asResentRead, rejectionOfWrite, resultOfWrite } from "./resends.ts";
 
 /**
  * Routes an operation that has no keys to the group of a lock: by `ticket` (a `ticketId`), or by `key` if
@@ -52,6 +57,29 @@ export type SendMethod = "write" | "read" | "readBehindWrites";
  */
 export type Reach = "declared" | "confined" | "any";
 
+/** A read or a refused write, which has no receipt and so could run again. */
+export interface ExposedCommand {
+  readonly db: number;
+  /** May be `NO_GROUP`. */
+  readonly group: GroupId;
+  /** False for a read. */
+  readonly isRefused: boolean;
+}
+
+/** Keeps a lane's requests in front of its releases, see `release-order.ts`. */
+export interface LaneReleases {
+  readonly held: readonly RoutedRequest[];
+  readonly isActive: boolean;
+  readonly fences: {
+    expose(name: CommandName, command: ExposedCommand): void;
+    nameOf(read: RoutedRequest): ReadName | null;
+  };
+  admit(request: RoutedRequest): boolean;
+  isBlocked(request: RoutedRequest): boolean;
+  refused(request: RoutedRequest): void;
+  answered(request: RoutedRequest): void;
+}
+
 /** A placeholder for the slots of a request that may touch any key. */
 const ANY_SLOT = -1;
 
@@ -73,6 +101,10 @@ export class Lane {
    */
   progressTick = 0;
   isAdvancing = false;
+  /** Null until the connection has a command that a release could overtake. */
+  releases: LaneReleases | null = null;
+  /** The number of the last possible release that was sent while the cluster seemed to have only one group. */
+  lastUnheldRelease = 0;
   /** The number of groups with an early answer that the leader has not repeated yet: see `UnconfirmedAnswers`. */
   unconfirmedGroups = 0;
   /** Called once, when {@link unconfirmedGroups} returns to 0. */
@@ -102,7 +134,14 @@ export class Lane {
    * rerun.
    */
   get mayBeOvertaken(): boolean {
-    return this.parked.length > 0 || this.#confined > 0 || this.isExclusive;
+    return this.#firstWaiting !== Infinity || this.#confined > 0 || this.isExclusive;
+  }
+
+  /** The number of the oldest request that is parked or held. */
+  get #firstWaiting(): number {
+    const parked = this.parked[0]?.number ?? Infinity;
+    const { releases } = this;
+    return releases === null ? parked : Math.min(parked, releases.held[0]?.number ?? Infinity);
   }
 
   /**
@@ -117,7 +156,7 @@ export class Lane {
       this.#reads += 1;
       return;
     }
-    this.#lastWrite = request.number;
+    this.#lastWrite = Math.max(this.#lastWrite, request.number);
     if (this.#reads === 0) return;
     const isUnknown = request.reach === "any" || request.slots.length === 0;
     for (const slot of isUnknown ? [ANY_SLOT] : request.slots)
@@ -147,7 +186,7 @@ export class Lane {
   recordReply(request: RoutedRequest, mayHaveRun: boolean): void {
     const { sendIndex, number } = request;
     const areEarlierReplied = sendIndex === this.#replied && sendIndex > this.#lastReplied;
-    const isEarly = !areEarlierReplied || (this.parked[0]?.number ?? Infinity) < number;
+    const isEarly = !areEarlierReplied || this.#firstWaiting < number;
     this.#replied += 1;
     this.#lastReplied = Math.max(this.#lastReplied, sendIndex);
     this.isExclusive = false;
@@ -158,7 +197,7 @@ export class Lane {
     else if (request.reservesSlots)
       for (const slot of request.slots) this.reservedSlots?.delete(slot);
     if (!mayHaveRun) return;
-    if (this.inFlight === 0 && this.parked.length === 0) this.#ranEarly = null;
+    if (this.inFlight === 0 && this.#firstWaiting === Infinity) this.#ranEarly = null;
     else if (isEarly) this.#noteRanEarly(request);
   }
 
@@ -175,10 +214,10 @@ export class Lane {
     return this.#lastRanEarly > number;
   }
 
-  /** True if a later request has run that may have touched one of the same slots. The request must not run then. */
+  /** True if a later request has run that may have touched one of the same slots, or released a lock. The request must not run then. */
   hasConflictAfter(request: RoutedRequest): boolean {
     if (!this.hasAnyRunAfter(request)) return false;
-    if (request.reach === "any") return true;
+    if (request.reach === "any" || this.lastUnheldRelease > request.number) return true;
     const { number, slots } = request;
     return [ANY_SLOT, ...slots].some((slot) => (this.#ranEarly?.get(slot) ?? 0) > number);
   }
@@ -188,7 +227,7 @@ export class Lane {
    * pipeline.
    */
   scriptBody(sha: string): string | null {
-    for (const { operation } of this.parked) {
+    for (const { operation } of [...this.parked, ...(this.releases?.held ?? [])]) {
       if (operation.kind !== "eval" || operation.body === null) continue;
       if (operation.sha === sha) return operation.body;
     }
@@ -227,6 +266,7 @@ export class RoutedRequest implements ReplySink {
   isUnconfinable = false;
   /** True if the slots of the request are in {@link Lane.reservedSlots}. */
   reservesSlots = false;
+  rank: Rank = RANK.holding;
   /** True once all groups have been asked for the slot of the request's ticket. */
   isSearching = false;
   #slots: KeySlot[] | null = null;
@@ -263,6 +303,11 @@ export class RoutedRequest implements ReplySink {
     return this.lane.hasWriteBehind(this.number, this.reach === "any" ? NO_SLOTS : this.slots);
   }
 
+  fencedRepeat(operation: Operation): Operation | null {
+    const name = this.lane.releases?.fences.nameOf(this) ?? null;
+    return name === null ? null : asResentRead(name, operation);
+  }
+
   resolve(reply: Reply): void {
     this.#onReply(this, reply);
   }
@@ -270,11 +315,19 @@ export class RoutedRequest implements ReplySink {
   /** Passes the group's final reply to the caller. */
   finish(reply: Reply): void {
     const hasFailed = this.method === "write" && isError(reply);
-    this.sink.resolve(hasFailed ? resultOfWrite(this.context, reply) : reply);
+    this.#end(hasFailed ? resultOfWrite(this.context, reply) : reply);
   }
 
   /** Passes a reply of the router itself to the caller. */
   answer(reply: Reply): void {
-    this.sink.resolve(this.method === "write" ? rejectionOfWrite(this.context, reply) : reply);
+    this.#end(this.method === "write" ? rejectionOfWrite(this.context, reply) : reply);
+  }
+
+  #end(reply: Reply): void {
+    const { releases } = this.lane;
+    if (releases !== null && this.method === "write" && mayHaveFailed(reply))
+      releases.refused(this);
+    releases?.answered(this);
+    this.sink.resolve(reply);
   }
 }

@@ -90,6 +90,8 @@ export interface NodeContext extends PeerContext {
   readonly hosted: readonly HostedGroup[];
   readonly catalog: Catalog;
   readonly routes: Routes;
+  /** See `StampClock`. */
+  readonly stamps: { nowMs(): Millis };
   /** See `NodeHealth`. */
   readonly health: { readonly degradation: Degradation | null; readonly repeatedOutages: number };
   /** See `ActivityMeter`. */

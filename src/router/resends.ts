@@ -4,6 +4,7 @@
  * [S3] A resent write gets its real result or UNKNOWN. A rejection that its group has not stored says nothing about the
  * other copies.
  */
+import type { CommandName } from "../base/identity/command-name.ts";
 import { isValidName } from "../base/identity/command-name.ts";
 import type { Reply } from "../base/reply.ts";
 import { isError } from "../base/reply.ts";
@@ -48,9 +49,16 @@ export function inStreamOrder(
 ): Operation {
   const name = context?.name;
   if (name?.isResent !== true || !isValidName(name)) return operation;
+  return asResentRead(name, operation);
+}
+
+export type ReadName = Pick<CommandName, "user" | "stream" | "offset" | "stamp">;
+
+/** Wraps a read that has keys, so that its group compares it with the receipts and fences of its stream. */
+export function asResentRead(name: ReadName, operation: Operation): Operation {
   const mayHaveScript = operation.kind === "eval" || operation.kind === "transaction";
   const hasKeys = mayHaveScript || operationKeys(operation).length > 0;
-  if (needsGuard(operation) || !hasKeys) return operation;
+  if (operation.kind === "resent-read" || needsGuard(operation) || !hasKeys) return operation;
   const { user, stream, offset, stamp } = name;
   return { kind: "resent-read", user, stream, offset, stamp, operation };
 }

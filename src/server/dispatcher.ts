@@ -3,7 +3,8 @@
  *
  * The leader answers a read from memory; other nodes route it. While the connection has unanswered commands, a read
  * is queued after the group's pending writes, so that a pipeline sees its own writes. As in Redis Cluster, pipelined
- * commands for different groups may take effect in any order, but their replies keep the order of the pipeline.
+ * commands for different groups may take effect in any order, except that a release waits [S12]. Their replies keep the
+ * order of the pipeline.
  */
 import { unreachable } from "../base/assert.ts";
 import { encodeClient } from "../base/identity/client-identity.ts";
@@ -11,9 +12,10 @@ import { gather } from "../base/scheduling/gather.ts";
 import type { GroupId } from "../base/ids.ts";
 import { LOCK_SHOWN_BYTES } from "../base/limits.ts";
 import type { Reply } from "../base/reply.ts";
-import { NIL_ARRAY } from "../base/reply.ts";
+import { isError, NIL_ARRAY } from "../base/reply.ts";
 import { WarningThrottle } from "../base/scheduling/warning-throttle.ts";
 import { noteScriptDenial } from "../commands/access/acl-log.ts";
+import { findKeys } from "../commands/command-keys.ts";
 import type {
   ClientWarning,
   EveryGroupPlan,
@@ -24,7 +26,7 @@ import type {
 import { scriptOperation } from "../commands/plans.ts";
 import { publish } from "../commands/redis/pubsub.ts";
 import type { ServerPort } from "../commands/server-port.ts";
-import { planCommand } from "../commands/table.ts";
+import { hasArity, planCommand } from "../commands/table.ts";
 import type { NodeCore } from "../core/node-core.ts";
 import type { EventKind } from "../machine/events.ts";
 import { isHeavy } from "../machine/operations/heavy.ts";
@@ -180,14 +182,15 @@ export class Dispatcher {
     if (plan.kind !== "operation" && plan !== CLIENT_LEFT)
       plan = this.#audited(plan, args, connection);
     const request = new Request(plan, args, connection);
-    if (this.#gates.pass(request)) this.#execute(request.plan, args, connection);
+    if (this.#gates.pass(request)) this.#start(request.plan, request);
     if (tracking === null) return;
     connection.tracked = null;
     tracking.commandEnds(session);
   }
 
   /** Starts a command that a gate has held, if its user may still send it. */
-  #startHeld({ plan, args, connection, access, tracked }: Request): void {
+  #startHeld(request: Request): void {
+    const { plan, args, connection, access, tracked } = request;
     const { session } = connection;
     const hasChanged = session.access !== access;
     // A command that is only a reply has had its effect. EXEC checks its commands when it starts.
@@ -197,11 +200,40 @@ export class Dispatcher {
     const current =
       plan.kind === "script" && hasChanged ? { ...plan, access: session.access?.text } : plan;
     connection.tracked = tracked;
-    if (denial === null) this.#execute(current, args, connection);
-    else connection.reply(denial, args);
+    this.#start(denial === null ? current : { kind: "reply", reply: denial }, request);
     connection.tracked = null;
     // A wait for a ticket also needs the permission for the ticket's key.
     if (hasChanged) connection.onAccessChanged?.();
+  }
+
+  /** An overload refuses mostly acquisitions, and a fence for each would add to it. */
+  #start(plan: Plan, { asked, args, connection }: Request): void {
+    const isRefused = plan !== asked && plan.kind === "reply" && connection.stream !== null;
+    if (isRefused && this.#isHolding(asked, connection)) connection.reply(plan.reply, args);
+    else this.#execute(plan, args, connection);
+  }
+
+  #isHolding(plan: Plan, { session }: Connection): boolean {
+    if (plan.kind === "script")
+      return this.#router.isHolding(scriptOperation(plan, session.db, plan.body));
+    if (plan.kind !== "operation") return plan.kind === "lock-wait";
+    return isWrite(plan.operation) && this.#router.isHolding(plan.operation);
+  }
+
+  /** [S12] Another node might accept the command, after a release behind it has run. */
+  #exposeRefusal(args: readonly string[], { stream, session, lane }: Connection): void {
+    const { name = null, command = null } = stream?.current ?? {};
+    // A queued command fails its whole transaction, and its stream cannot be resumed.
+    if (name === null || command === null || session.transaction !== null) return;
+    const { spec, mayWrite } = command;
+    if (!hasArity(spec, args.length) || (spec.keySpecs === undefined && spec.name !== "exec"))
+      return;
+    const keys = (findKeys(spec, args) ?? []).map(({ key }) => key);
+    const { db } = session;
+    const group = keys.length === 0 ? NO_GROUP : this.#routes.groupOfKeys(db, keys);
+    // A script or transaction may turn out to be a read, which needs a fence even in the only group.
+    if (!command.write) this.#router.expose(lane, name, { db, group, isRefused: false });
+    if (mayWrite) this.#router.expose(lane, name, { db, group, isRefused: true });
   }
 
   #audited(plan: Plan, args: readonly string[], { session }: Connection): Plan {
@@ -230,6 +262,8 @@ export class Dispatcher {
   #execute(plan: Plan, args: readonly string[], connection: Connection): void {
     switch (plan.kind) {
       case "reply":
+        if (connection.stream !== null && isError(plan.reply))
+          this.#exposeRefusal(args, connection);
         connection.reply(plan.reply, args);
         return;
       case "operation":
@@ -423,6 +457,13 @@ export class Dispatcher {
       this.#router.send(group, operation, isFirst ? "read" : "readBehindWrites", pending);
       return;
     }
+    const name = connection.stream?.current.name ?? null;
+    if (name !== null)
+      this.#router.expose(connection.lane, name, {
+        db: connection.session.db,
+        group,
+        isRefused: false,
+      });
     connection.reply(finish === undefined ? reply : connection.shaped(finish, reply), args);
   }
 

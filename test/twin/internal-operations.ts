@@ -12,7 +12,7 @@ export const INTERNAL_KINDS = [
   "backup-done" as const,
   "level-hold" as const,
   ...(["resent-read", "wait-cancel", "wait-undo", "streams-ended", "pops-delivered"] as const),
-  ...(["state-scan", "raise-tokens"] as const),
+  ...(["release-fence", "state-scan", "raise-tokens"] as const),
   ...(["history-options", "history-configure", "history-confirm", "history-action"] as const),
   ...(["history-rewind", "history-late-start", "history-secret"] as const),
   ...(["recovery-step", "recovery-read"] as const),

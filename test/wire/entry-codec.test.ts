@@ -31,6 +31,7 @@ import {
   placementEntry,
   preferenceEntry,
   popsDeliveredEntry,
+  releaseFenceEntry,
   resentReadEntry,
   streamsEndedEntry,
   waitCancelEntry,
@@ -541,6 +542,13 @@ suite("wire/entry-codec", (test) => {
     assert.equal(encodeEntry(popsDeliveredEntry), bytes);
   });
 
+  test("a fence has its golden bytes", () => {
+    const bytes = golden("receipts-v1/release-fence", () => encodeEntry(releaseFenceEntry));
+
+    assert.equal(decodeEntry(bytes), releaseFenceEntry);
+    assert.equal(encodeEntry(releaseFenceEntry), bytes);
+  });
+
   test("a resent read has its golden bytes", () => {
     const bytes = golden("receipts-v1/resent-read", () => encodeEntry(resentReadEntry));
 
@@ -590,6 +598,7 @@ suite("wire/entry-codec", (test) => {
         streamsEndedEntry,
         popsDeliveredEntry,
         waitCancelEntry,
+        releaseFenceEntry,
       ),
       new Set(kinds),
     );

@@ -331,6 +331,17 @@ export const popsDeliveredEntry: Entry = {
   operations: [{ kind: "pops-delivered", node: 2, boot: 3, requests: [7, 300] }],
 };
 
+export const releaseFenceEntry: Entry = {
+  ...internalEntry,
+  operations: [
+    {
+      ...{ kind: "release-fence", db: 3, user: "default", stream: "0123456789abcdef" },
+      ...{ offset: 301, stamp: 1_700_000_000_000, releaseAfter: 10, releaseThrough: 100 },
+      ...{ refusedFrom: 200, refusedThrough: 300 },
+    },
+  ],
+};
+
 export const resentReadEntry: Entry = {
   ...internalEntry,
   operations: [

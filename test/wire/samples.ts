@@ -348,6 +348,10 @@ const fields: {
     isDryRun: fc.boolean(),
   },
   "pops-delivered": { node: fc.integer({ min: 1, max: 255 }), boot: row, requests: fc.array(row) },
+  "release-fence": {
+    ...{ db: keyFields.db, user: text, stream: text, offset: row, stamp: time },
+    ...{ releaseAfter: row, releaseThrough: row, refusedFrom: row, refusedThrough: row },
+  },
   "resent-read": {
     ...{ user: text, stream: text, offset: row, stamp: time },
     operation: recordOf({ kind: tag("get"), ...keyFields }),

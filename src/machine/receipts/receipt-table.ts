@@ -160,7 +160,13 @@ export class ReceiptTable {
   }
 
   /** Drops the earlier receipts that a command releases. */
-  release({ user, stream, offset, releaseAfter, releaseThrough }: CommandName): void {
+  release({
+    user,
+    stream,
+    offset,
+    releaseAfter,
+    releaseThrough,
+  }: Omit<CommandName, "isResent">): void {
     const owner = this.#users.get(user);
     const receipts = owner?.streams.get(stream);
     if (owner === undefined || receipts === undefined) return;

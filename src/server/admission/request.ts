@@ -18,6 +18,8 @@ export interface Hold {
 
 export class Request {
   plan: Plan;
+  /** The plan before any gate has refused it. */
+  readonly asked: Plan;
   readonly args: readonly string[];
   readonly connection: Connection;
   /** The permissions with which the command was planned. */
@@ -32,6 +34,7 @@ export class Request {
 
   constructor(plan: Plan, args: readonly string[], connection: Connection) {
     this.plan = plan;
+    this.asked = plan;
     this.args = args;
     this.connection = connection;
     this.access = connection.session.access;

@@ -195,8 +195,9 @@ suite("machine/receipts", (test) => {
     assert.is(rig.read(get("{a}1")), "second");
   });
 
-  test("a later write to another key of the same slot does not stop a write", () => {
-    const rig = new Rig();
+  test("with several groups, a later write to another key of the same slot does not stop a write", () => {
+    const rig = new Group(0);
+    rig.move(new Group(1), KeySlots.of([keySlot(0, "elsewhere")]));
     applyNamed(rig, nameOf(20, NOW), set("{a}1", "second"));
 
     assert.equal(applyNamed(rig, resent(FIRST), set("{a}2", "first")), OK);

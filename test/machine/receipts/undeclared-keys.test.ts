@@ -1,5 +1,6 @@
 /** [S4] The keys that a script does not declare keep their order when an agent resends its commands. */
 import * as assert from "uvu/assert";
+import { HASH_SLOTS } from "../../../src/base/slots/hash-slot.ts";
 import { keySlot, KeySlots } from "../../../src/base/slots/key-slots.ts";
 import { OVERTAKEN } from "../../../src/machine/error-replies.ts";
 import { FEATURES } from "../../../src/machine/feature-level.ts";
@@ -32,11 +33,19 @@ const WRITES: Readonly<Record<string, (value: string) => Operation>> = {
   "a script in a transaction": (value) => transaction(set(value, "1"), script([], set("k", value))),
 };
 
+/** Returns a group that has all slots of database 0. An only group would refuse every write that a later one has passed. */
+function oneOfSeveral(): Group {
+  const options = { commands: programCommands };
+  const rig = new Group(0, options);
+  rig.move(new Group(1, options), KeySlots.of([HASH_SLOTS]));
+  return rig;
+}
+
 suite("machine/undeclared-keys", (test) => {
   for (const [title, later] of Object.entries(WRITES)) {
     test(`no earlier write runs after ${title}`, () => {
       for (const earlier of Object.values(WRITES)) {
-        const rig = new Rig();
+        const rig = oneOfSeveral();
         applyNamed(rig, LATER, later("later"));
 
         for (const copy of [EARLIER, { ...EARLIER, isResent: false }])
@@ -54,7 +63,7 @@ suite("machine/undeclared-keys", (test) => {
     });
 
     test(`a script on other keys still runs after ${title}, and each runs once`, () => {
-      const rig = new Rig();
+      const rig = oneOfSeveral();
       const reply = applyNamed(rig, LATER, later("later"));
       rig.apply(set("k", "foreign"));
 
