@@ -107,7 +107,7 @@ export class SimFleet {
     return results;
   }
 
-  /** Connects to a node without an agent. Send one command at a time. */
+  /** Connects to a node without an agent. */
   connect(node: NodeId, closed: () => void = ignore): AppConnection {
     const process = new SimProcess(this.events, { turnUs: 0 }, ignore);
     const server = this.#frontEnds.get(node);
@@ -120,9 +120,11 @@ export class SimFleet {
       // An `AppConnection` expects whole replies, as an agent writes them.
       const data = (bytes: Uint8Array): void => {
         unread += Buffer.from(bytes).toString("latin1");
-        if (parseReply(unread) === null) return;
-        client.write(Buffer.from(unread, "latin1"));
-        unread = "";
+        for (let one = parseReply(unread); one !== null; one = parseReply(unread)) {
+          const end = one === "malformed" ? unread.length : one.end;
+          client.write(Buffer.from(unread.slice(0, end), "latin1"));
+          unread = unread.slice(end);
+        }
       };
       const events = { data, drained: ignore };
       const listening = server?.isListening === true ? server : null;

@@ -28,6 +28,7 @@ import { NONE, Trace } from "../trace.ts";
 import { ANNOUNCED, clientAddressOf, nodeAt } from "./addresses.ts";
 import type { AppWorld } from "./application.ts";
 import { Application } from "./application.ts";
+import { ordersReleases } from "../checkers/release-order.ts";
 import { COMMAND_TEAMS, NX_WAIT } from "./command-workloads.ts";
 import type { Command, Result } from "./connection.ts";
 import { AppConnection } from "./connection.ts";
@@ -153,6 +154,10 @@ export class AgentRun implements AppWorld {
       throw new Violation("delays alone never close a connection [S6]", `${closed} have closed`);
     this.tally.add("events", this.events.ran);
     return this.tally;
+  }
+
+  get ordersReleases(): boolean {
+    return ordersReleases(this.#cluster.nodes);
   }
 
   get cancelsWaits(): boolean {

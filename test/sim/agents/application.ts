@@ -3,7 +3,7 @@ import type { Agent } from "../../../src/agent/agent.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { Settings } from "../../../src/config/settings.ts";
 import { READ_LOST } from "../../../src/group/error-replies.ts";
-import { MOVED, OVERTAKEN } from "../../../src/machine/error-replies.ts";
+import { AFTER_RELEASE, MOVED, OVERTAKEN } from "../../../src/machine/error-replies.ts";
 import { isErrorReply } from "../../../src/resp/reply-parser.ts";
 import { Violation } from "../checkers/checker.ts";
 import type { EventQueue } from "../event-queue.ts";
@@ -52,6 +52,8 @@ export interface AppWorld {
   readonly keepsMessageOrder: boolean;
   /** False if the pop of a closed connection may lose its element, see "Known limits". */
   readonly cancelsWaits: boolean;
+  /** True once every group has the feature level that keeps commands in front of a release. */
+  readonly ordersReleases: boolean;
   readonly nodeSettings: readonly Settings[];
   readonly phase: "work" | "finish" | "audit" | "stop";
   /**
@@ -215,7 +217,9 @@ export class Application implements ConnectionOwner {
     // A pipeline gets these errors instead of being reordered by a resend, an election or a slot move.
     // Allowed by guarantees.md: "During a failover or slot move, a command fails with TRYAGAIN rather than run out of
     // order."
-    const isLateRead = verb === "GET" && [OVERTAKEN.text, READ_LOST.text].includes(result.text);
+    const isLateRead =
+      verb === "GET" &&
+      [OVERTAKEN, AFTER_RELEASE, READ_LOST].some(({ text }) => text === result.text);
     const isOrderKept = isLateRead || result.text === MOVED.text;
     if (!isOrderKept || later.length === 0)
       this.world.disturbed(`${this.name} got ${result.text} for ${verb}`);

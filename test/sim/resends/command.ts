@@ -12,6 +12,10 @@ export class Command {
   isResent = false;
   /** True if all groups had the feature level that orders undeclared keys when the command was first sent. */
   ordersUndeclaredKeys = false;
+  /** True if all groups ordered releases when the command was first sent. */
+  ordersReleases = false;
+  /** For a release: the write of the next holder, which follows as soon as any copy has ended the hold. */
+  nextHolder: Operation | null = null;
   /** The reply that the application has received. */
   reply: Reply | undefined;
   /** The results that any copy has produced, including those on links that the agent has left. */

@@ -51,7 +51,7 @@ export class Link {
   }
 
   /** `resolve` is called outside the node's process. */
-  send(operation: Operation, name: CommandName, resolve: (reply: Reply) => void): void {
+  send(operation: Operation, name: CommandName | null, resolve: (reply: Reply) => void): void {
     const isClosed = (): boolean => this.#isClosed;
     const context = {
       name,

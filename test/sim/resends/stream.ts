@@ -7,9 +7,16 @@ import { STREAM_ID_BYTES } from "../../../src/base/identity/command-name.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { Reply } from "../../../src/base/reply.ts";
 import { isError } from "../../../src/base/reply.ts";
-import { OVERTAKEN, STAMP_IN_FUTURE, STAMP_TOO_OLD } from "../../../src/machine/error-replies.ts";
+import {
+  AFTER_RELEASE,
+  OVERTAKEN,
+  STAMP_IN_FUTURE,
+  STAMP_TOO_OLD,
+} from "../../../src/machine/error-replies.ts";
 import { FEATURES } from "../../../src/machine/feature-level.ts";
+import type { Operation } from "../../../src/machine/operation.ts";
 import { isWrite } from "../../../src/machine/operations/table.ts";
+import { ordersReleases } from "../checkers/release-order.ts";
 import { LEASE_MS_MAX } from "../disaster/lease-clients.ts";
 import type { FaultyWorld } from "../fault-injector.ts";
 import { WALL_START_MS } from "../sim-node.ts";
@@ -95,6 +102,7 @@ export class Stream {
       command.ordersUndeclaredKeys = this.#world.nodes.some(({ core }) =>
         core?.groups.every(({ summary }) => summary.level >= FEATURES.undeclaredKeyOrder),
       );
+      command.ordersReleases = ordersReleases(this.#world.nodes);
       this.#unanswered.push(command);
       this.#send(link, command);
     }
@@ -123,10 +131,17 @@ export class Stream {
   /** Stands for a copy on a node that was frozen for any length of time. */
   #repeatOldWrite(): void {
     const command = this.#random.pick(this.#resentWrites.slice(-this.#random.pick([4, 40, 400])));
+    // A frozen node would have the commands in front of an unanswered release too.
+    if (command.nextHolder !== null && command.reply === undefined) return;
     const link = this.#connect();
     if (link === null) return;
     this.#send(link, command);
     this.#world.events.in(100_000, () => link.close());
+  }
+
+  #actAsNextHolder(write: Operation): void {
+    const link = this.#connect();
+    link?.send(write, null, () => link.close());
   }
 
   #connect(): Link | null {
@@ -142,6 +157,8 @@ export class Stream {
     const name = { ...(command.name as CommandName), isResent: command.isResent };
     link.send(this.workload.copyOf(command), name, (reply) => {
       this.#note(command, reply);
+      if (command.nextHolder !== null && reply === 1 && command.results.length === 1)
+        this.#actAsNextHolder(command.nextHolder);
       if (link !== this.#link) return;
       this.#replies.set(command, reply);
       this.#deliver();
@@ -155,7 +172,8 @@ export class Stream {
         tally.add("stored replies");
     } else if (reply.text.includes(STAMP_TOO_OLD.text)) tally.add("copies below a horizon");
     else if (reply.text.includes(STAMP_IN_FUTURE.text)) tally.add("stamps in the future");
-    else if (reply.text === OVERTAKEN.text) tally.add("commands overtaken");
+    else if ([OVERTAKEN.text, AFTER_RELEASE.text].includes(reply.text))
+      tally.add("commands overtaken");
   }
 
   #deliver(): void {

@@ -9,6 +9,7 @@ import { HASHES } from "../../../src/server/hashes.ts";
 import { lock, set } from "../../machine/machine-fixture.ts";
 import { acquire } from "../../replica/lock-world.ts";
 import { Violation } from "../checkers/checker.ts";
+import { RELEASE_ORDER } from "../checkers/release-order.ts";
 import { CALL } from "../script-engine.ts";
 import { Command } from "./command.ts";
 
@@ -82,6 +83,7 @@ export class Workload {
       () => this.#read(log),
       () => this.#increments.push(this.#add({ kind: "increment", db, key: this.#counter, by: 1n })),
       () => this.#lockAndUnlock(),
+      () => this.#useAndUnlock(),
       () => this.#acquire(),
       () => this.#deleteAndSet(),
     ])();
@@ -184,6 +186,29 @@ export class Workload {
       if (take.outcome !== "done" || release.outcome !== "done") return;
       if (release.reply !== 1) fail(IN_ORDER, "it did not find the lock", release);
       if (inspect({ kind: "get", db, key }) !== null) fail(AT_MOST_ONCE, "it ran again", take);
+    });
+  }
+
+  /** Reads or writes data, and releases its lock in the same pipeline. */
+  #useAndUnlock(): void {
+    const [key, data, owner] = [this.#newKey(), this.#newKey(), this.#unique()];
+    this.#add({ ...lock(key, owner, this.#leaseMs), db });
+    const use = this.#add(
+      this.#random.pick<Operation>([
+        { kind: "get", db, key: data },
+        { kind: "append", db, key: data, value: "own;" },
+      ]),
+    );
+    this.#add(script(UNLOCK, [key], [owner])).nextHolder = {
+      kind: "append",
+      db,
+      key: data,
+      value: "next;",
+    };
+    this.#checks.push((inspect) => {
+      if (use.outcome !== "done" || !use.ordersReleases) return;
+      if (use.reply === "next;" || inspect({ kind: "get", db, key: data }) === "next;own;")
+        fail(RELEASE_ORDER, "it followed the next holder's write", use);
     });
   }
 

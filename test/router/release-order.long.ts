@@ -1,0 +1,57 @@
+/** What the order of releases [S12] costs a connection. `sim/release-order.long.ts` checks the order itself. */
+import * as assert from "uvu/assert";
+import { isFailure } from "../sim/agents/ledger.ts";
+import { Stage } from "../sim/schedules/stage.ts";
+import { suite } from "../support/suite.ts";
+
+const CALLERS = Array.from({ length: 100 }, (_, caller) => caller);
+
+const acquire = (caller: number): string => `SET lock${caller} me NX PX 60000`;
+const release = (caller: number): string => `DELEX lock${caller} IFEQ me`;
+
+/** Sends the pipelines one after another, and counts the fences and the log entries with client commands. */
+function costOf(groups: number, way: string, pipelines: readonly (readonly string[])[]) {
+  const stage = new Stage(groups);
+  const { fleet } = stage;
+  const connection =
+    way === "directly" ? fleet.connect(stage.node("follower").id) : fleet.startAgent("a").connect();
+  const cost = { fences: 0, entries: 0 };
+  stage.onEntry = ({ operations }, phase) => {
+    if (phase !== "committed") return;
+    const kinds = operations.map((one) => (one.kind === "guard" ? one.operation : one).kind);
+    cost.fences += kinds.filter((kind) => kind === "release-fence").length;
+    if (kinds.includes("delex")) cost.entries += 1;
+  };
+  for (const commands of pipelines) {
+    const replies = fleet.call(connection, ...commands);
+    assert.equal([replies.length, replies.filter(isFailure)], [commands.length, []]);
+  }
+  return cost;
+}
+
+suite("router/release order", (test) => {
+  for (const groups of [1, 2]) {
+    for (const way of ["directly", "through an agent"]) {
+      const scene = `${groups === 1 ? "one group" : "two groups"}, ${way}`;
+
+      test(`pairs, answered reads and pipelined writes need no fence: ${scene}`, () => {
+        const pipelines = [
+          ...[[acquire(0)], ["GET data"], [release(0)]],
+          CALLERS.flatMap((caller) => [acquire(caller), release(caller)]),
+          CALLERS.flatMap((caller) => [`SET data${caller} x`, release(caller)]),
+        ];
+
+        assert.is(costOf(groups, way, pipelines).fences, 0);
+      });
+
+      test(`the releases of a shared connection share log entries: ${scene}`, () => {
+        const uses = CALLERS.flatMap((at) => [`GET data${at}`, `INCR count${at}`, release(at)]);
+        const { entries, fences } = costOf(groups, way, [CALLERS.map(acquire), uses]);
+
+        // Releases that waited for each other would need one entry each.
+        assert.ok(entries <= CALLERS.length / 3, `${entries} entries`);
+        assert.ok(fences <= CALLERS.length, `${fences} fences`);
+      });
+    }
+  }
+});
