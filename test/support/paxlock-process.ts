@@ -164,7 +164,7 @@ export class Paxlock {
     this.#root = root;
     this.#stdoutBefore += this.#process.stdout;
     this.#stderrBefore += this.#process.stderr;
-    this.#process = this.#spawn();
+    this.#process = this.#spawn(this.#process.stdout);
     await this.#untilReady();
   }
 
@@ -181,7 +181,8 @@ export class Paxlock {
     if (this.#process.exit === null) await this.#process.end("SIGKILL");
   }
 
-  #spawn(): ManagedProcess {
+  /** `lastRun` is the log of the node's previous process. */
+  #spawn(lastRun = ""): ManagedProcess {
     const { args = [], env = {}, tls } = this.#options;
     const port = String(this.port);
     const ports = tls === undefined ? ["--port", port] : ["--port", "0", ...tlsOptions(port, tls)];
@@ -191,8 +192,7 @@ export class Paxlock {
       own.push("--bootstrap-wait", "0");
     }
     // As in production, a node that has taken part in a cluster restarts without permission to bootstrap.
-    const wasEmpty = this.#stdoutBefore.includes("before bootstrapping");
-    const isNew = wasEmpty && !/"leader":[1-9]/.test(this.#stdoutBefore);
+    const isNew = lastRun.includes("before bootstrapping") && !/"leader":[1-9]/.test(lastRun);
     const later = hasData(this.directory) && !isNew ? { PAXLOCK_BOOTSTRAP: "no" } : {};
     const command = paxlockCommand(
       ["serve", ...own, ...args, ...this.#addedArgs],
