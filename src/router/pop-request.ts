@@ -23,6 +23,8 @@ export class PopRequest extends GroupRequest {
   #isReclaiming = false;
   /** True once the element has been delivered or put back. */
   #isSettled = false;
+  /** Completes the cleanup of {@link #findElement}. */
+  #resumeCleanup: (() => void) | null = null;
 
   constructor(host: RequestHost, id: RequestId, pop: ElementRequest, sink: RoutedSink) {
     super(host, id, pop, sink);
@@ -37,6 +39,12 @@ export class PopRequest extends GroupRequest {
   override deny(error: ErrorReply): void {
     if (canPutBack(this.#pop)) this.withdraw(error);
     else this.cancel(error);
+  }
+
+  /** The node may run for a little longer, and must then put back an element that it learns of. */
+  override dismiss(): void {
+    if (this.undo === null) this.withdraw(errors.STOPPED_UNKNOWN);
+    else super.dismiss();
   }
 
   expire(): void {
@@ -106,10 +114,7 @@ export class PopRequest extends GroupRequest {
       if (found === 1) {
         this.#endReclaiming();
         removed();
-      } else if (!this.isFinished) {
-        this.markQueued();
-        this.host.lookUp([this]);
-      }
+      } else if (!this.isFinished) this.#findElement();
     };
     this.host.cleanups.send(this.firstGroup, operation, {
       done,
@@ -118,9 +123,27 @@ export class PopRequest extends GroupRequest {
     });
   }
 
+  /** A stopping node waits only for its cleanups, so a further withdrawal stays pending until the result is known. */
+  #findElement(): void {
+    if (this.#resumeCleanup === null) {
+      const prepare = (send: () => void): void => void (this.#resumeCleanup = send);
+      this.host.cleanups.send(this.firstGroup, this.withdrawal, { anchor: this, prepare });
+    }
+    this.markQueued();
+    this.host.lookUp([this]);
+  }
+
+  protected override finished(): void {
+    const resume = this.#resumeCleanup;
+    this.#resumeCleanup = null;
+    resume?.();
+  }
+
   #endReclaiming(): void {
-    if (this.#isReclaiming) this.host.table.removeWait(this);
+    if (!this.#isReclaiming) return;
     this.#isReclaiming = false;
+    this.host.table.removeWait(this);
+    this.finished();
   }
 
   /**

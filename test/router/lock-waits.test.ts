@@ -35,7 +35,6 @@ function told(world: ClusterWorld, answer: LockAnswer, limitMs?: number): string
   return answer.told;
 }
 
-/** A client that holds the key, connected to `node`. */
 /** Returns a cluster whose nodes all know that its groups have the latest feature level. */
 function ready(options: ClusterOptions = {}): ClusterWorld {
   const world = ClusterWorld.ready(options);
@@ -47,6 +46,7 @@ function ready(options: ClusterOptions = {}): ClusterWorld {
   return world;
 }
 
+/** A client that holds the key, connected to `node`. */
 function holder(world: ClusterWorld, node: TestNode, key: string): LockClient {
   const client = new LockClient(node);
   assert.match(told(world, client.ask(acquire(key, "holder"))), /^\d+$/);
