@@ -1,7 +1,6 @@
 /** Cancels a lock request in its group, and passes on what the group reports, see `machine/locks/cancel.ts`. */
 import type { ErrorReply, Reply } from "../base/reply.ts";
 import { keySlot } from "../base/slots/key-slots.ts";
-import { FEATURES } from "../machine/feature-level.ts";
 import type {
   LockAcquireAllOperation,
   LockAcquireOperation,
@@ -17,6 +16,7 @@ import type { CleanupOptions } from "./lock-cleanups.ts";
 import type { Outcome } from "./wait-reply.ts";
 import { outcomeOf } from "./wait-reply.ts";
 import type { WaitUndo } from "./wait-undo.ts";
+import { reportsOutcomes } from "./wait-undo.ts";
 
 export type Acquire = LockAcquireOperation | LockAcquireAllOperation;
 
@@ -35,18 +35,14 @@ interface Cancellation {
 
 export function cancelLockRequest({ context, cleanups }: RequestHost, what: Cancellation): void {
   const { request, operation, withdrawal, undo, isGivenUp } = what;
-  // A slot move may take the request to any group.
-  const isReported = context.groups.every(
-    ({ summary }) => summary.level >= FEATURES.cancellationOutcomes,
-  );
   if (undo !== null) {
     undo.cancel(what.cause, isGivenUp, (outcome) =>
-      what.done(isReported ? outcome : checkedUndo(what, outcome)),
+      what.done(undo.knowsEarlierHolds ? outcome : checkedUndo(what, outcome)),
     );
     return;
   }
   const options = { behind: request.session, ...anchorsOf(request, keysOf(operation)) };
-  if (isReported) {
+  if (reportsOutcomes(context)) {
     const update = (): Operation => cancelOperation(what);
     const done = (reply: Reply): void => what.done(outcomeOf(reply));
     cleanups.send(request.firstGroup, update(), { ...options, update, done });
@@ -77,9 +73,7 @@ function cancelOperation(what: Cancellation): Operation {
 
 /** Below the feature level, an undo overlooks what a request has done to an earlier hold. */
 function checkedUndo(what: Cancellation, outcome: Outcome): Outcome {
-  const { reentrant, mode } = what.operation;
-  const mayHaveChangedHold = !what.facts().hadNoHold && (reentrant || mode === "shared");
-  return outcome === "nothing-left" && mayHaveChangedHold ? "unknown" : outcome;
+  return outcome === "nothing-left" && !what.facts().hadNoHold ? "unknown" : outcome;
 }
 
 /** Below the feature level, the group reports only whether it has removed anything, or the grant of an NX request. */
