@@ -40,8 +40,8 @@ export function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefin
 }
 
 /**
- * Returns the controller's signal, modified to call `check` whenever `aborted` is read. `check` may abort the signal,
- * so the result is correct even if a timer is overdue.
+ * Returns the controller's signal, modified to call `check` whenever `aborted` or `reason` is read. `check` may abort
+ * the signal, so the result is correct even if a timer is overdue.
  */
 export function signalByClock(abort: AbortController, check: () => void): AbortSignal {
   const { signal } = abort;
@@ -52,6 +52,10 @@ export function signalByClock(abort: AbortController, check: () => void): AbortS
         if (!isAborted()) check();
         return isAborted();
       },
+    },
+    reason: {
+      get: (): unknown =>
+        signal.aborted ? Reflect.get(AbortSignal.prototype, "reason", signal) : undefined,
     },
     throwIfAborted: {
       value: () => {

@@ -40,7 +40,23 @@ type Lock struct {
 }
 
 // Context derives from the context of the acquisition. It is cancelled when the lock is lost or released.
-func (l *Lock) Context() context.Context { return l.work }
+func (l *Lock) Context() context.Context { return workContext{l.work, l} }
+
+// workContext reads the clock, because the lock's timer runs late after a pause or in a saturated process.
+type workContext struct {
+	context.Context
+	lock *Lock
+}
+
+func (c workContext) Done() <-chan struct{} {
+	c.lock.Err()
+	return c.Context.Done()
+}
+
+func (c workContext) Err() error {
+	c.lock.Err()
+	return c.Context.Err()
+}
 
 // Err returns nil while the lock is held. Call it before a step that cannot be undone.
 func (l *Lock) Err() error {
