@@ -40,7 +40,7 @@ export async function tryTarballs(tarballs: readonly string[]): Promise<void> {
       printedFile("lock.mjs", "README.md").replace("6300", String(first)),
       `import { createClient } from "paxlock-client";
       const client = createClient({ addresses: ["127.0.0.1:${port}"] });
-      console.log("fencing token", String((await client.acquire("key")).token));
+      await client.withLock("key", {}, async ({ token }) => console.log("fencing token", String(token)));
       await client.close();`,
     ];
     const cluster = new ManagedProcess({

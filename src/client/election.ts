@@ -225,7 +225,8 @@ class HeldLeadership implements Leadership {
     this.signal = signalByClock(this.#abort, () => holding.check());
     led.add(this);
     this.#stop = (reason) => {
-      led.delete(this);
+      // `Election.resign` must still release the lock, which `close()` leaves taken.
+      if (!(reason instanceof LockLostError && reason.reason === "client-closed")) led.delete(this);
       this.#abort.abort(reason);
     };
     whenAborted(holding.signal, () => this.#stop(holding.signal.reason));

@@ -148,8 +148,9 @@ suite(
         await withPaxlock({}, async ({ port }) => {
           const program = `import { createClient } from "paxlock-client";
             await using client = createClient({ addresses: ["127.0.0.1:${port}"] });
+            await using lock = await client.acquire("key");
             // @ts-expect-error a token is a bigint
-            const token: number = (await client.acquire("key")).token;
+            const token: number = lock.token;
             console.log(String(token));`;
           writeFileSync(join(project, "user.mts"), program);
           assert.is(await runTypeScript(project, "user.mts"), "1\n");

@@ -7,7 +7,6 @@ import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promi
 import * as assert from "uvu/assert";
 import { Client as ClientClass } from "../../src/client/client.ts";
 import {
-  createClient,
   DeadlockError,
   LimitDiffersError,
   LockLostError,
@@ -26,6 +25,7 @@ import { NODE_PLATFORM, type Platform } from "../../src/client/platform.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
 import { withPaxlock, type Paxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
+import { ReleasingClient } from "../support/releasing-client.ts";
 import { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
 import { untilWith } from "../support/until.ts";
@@ -66,8 +66,8 @@ async function withClients(
   body: (client: Client, other: Client) => Promise<void>,
   options: Partial<ClientOptions> = {},
 ): Promise<void> {
-  const client = createClient({ addresses, ...options });
-  const other = createClient({ addresses, ...options });
+  const client = new ReleasingClient({ addresses, ...options });
+  const other = new ReleasingClient({ addresses, ...options });
   try {
     await body(client, other);
   } finally {
@@ -81,7 +81,7 @@ async function clientWithoutEvents({ port, db }: { port: number; db: number }): 
   await admin.call("ACL", "SETUSER", "no-events", "on", ">secret", "~*", "+@all", "-subscribe");
   admin.close();
   const addresses = [`127.0.0.1:${port}`];
-  return createClient({ addresses, db, username: "no-events", password: "secret" });
+  return new ReleasingClient({ addresses, db, username: "no-events", password: "secret" });
 }
 
 function addressesOf(cluster: PaxlockCluster): string[] {
@@ -275,7 +275,7 @@ suite(
       });
     });
 
-    test("when one of several locks is lost, the others are free after the work, or by close()", async () => {
+    test("when one of several locks is lost, the others are free after the work, or by their release", async () => {
       await withOneNode(async (client, other) => {
         const keys = ["x", "y", "z"];
         const work = client.withLocks(keys, { ttlMs: 60_000 }, async (_, signal) => {
@@ -290,7 +290,7 @@ suite(
         await other.break("y");
         await until("the loss is told", () => locks.signal.aborted);
         const next = await other.acquire("y");
-        await client.close();
+        assert.is(await locks.release(), false);
         await (await other.acquireAll(["x", "z"])).release();
         assert.is(await next.release(), true, "what another has by now stays");
       });
@@ -903,7 +903,7 @@ suite(
         await withClients(
           addresses,
           async (client) => {
-            const other = createClient({ addresses: addresses.slice(1), db: 1 });
+            const other = new ReleasingClient({ addresses: addresses.slice(1), db: 1 });
             const held = await other.acquire("a", { ttlMs: 20_000 });
             const own = await client.acquire("b", { ttlMs: 5_000 });
             const broken = await client.acquire("c", { ttlMs: HOUR_MS });
@@ -938,7 +938,7 @@ suite(
         await withClients(
           addresses,
           async (client) => {
-            await using other = createClient({ addresses: addresses.slice(1), db: 2 });
+            await using other = new ReleasingClient({ addresses: addresses.slice(1), db: 2 });
             const held = await other.acquire("held", { ttlMs: HOUR_MS });
             const stop = new AbortController();
             const terms = { ttlMs: HOUR_MS, waitMs: 60_000, signal: stop.signal };
@@ -984,7 +984,7 @@ suite(
         await withClients(
           addresses,
           async (client) => {
-            const watcher = createClient({ addresses: addresses.slice(1) });
+            const watcher = new ReleasingClient({ addresses: addresses.slice(1) });
             try {
               const keys = Array.from({ length: 12 }, (_, index) => `k${index}`);
               const held = await Promise.all(

@@ -2,15 +2,16 @@
 import { hostname } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
-import { Client } from "../../src/client/client.ts";
+import type { Client } from "../../src/client/client.ts";
 import { NotAcquiredError, UnavailableError } from "../../src/client/errors.ts";
 import { clientSettings } from "../../src/client/options.ts";
+import { ReleasingClient } from "../support/releasing-client.ts";
 import { suite } from "../support/suite.ts";
 import { errorOf, HeldReply, replyError, scriptedClient, type Outcome } from "./scripted-client.ts";
 
 /** Returns a client with two addresses, whose handshakes fail with the given messages and then succeed. */
 function clientWithFailures(failures: string[]): Client {
-  return new Client(
+  return new ReleasingClient(
     { addresses: ["a:1", "b:1"] },
     {
       connect: (_endpoint, _settings, { failed }) => {

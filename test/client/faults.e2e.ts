@@ -25,6 +25,7 @@ import {
 } from "../../src/client/errors.ts";
 import type { Lock } from "../../src/client/lock.ts";
 import type { ClientOptions } from "../../src/client/options.ts";
+import { ReleasingClient } from "../support/releasing-client.ts";
 import { suite } from "../support/suite.ts";
 import { untilWith } from "../support/until.ts";
 import { withFakeCluster, type Fate, type FakeCluster, type Seen } from "./fake-cluster.ts";
@@ -53,7 +54,10 @@ async function withClient(
 ): Promise<void> {
   await withFakeCluster(nodes, async (cluster) => {
     const clock = { ...BOOTTIME, nowMs: () => performance.now() };
-    const client = new Client({ addresses: cluster.addresses, ...PATIENCE, ...options }, { clock });
+    const client = new ReleasingClient(
+      { addresses: cluster.addresses, ...PATIENCE, ...options },
+      { clock },
+    );
     try {
       await body({ cluster, client });
     } finally {
@@ -473,7 +477,7 @@ suite("client/lock: lost, late and missing answers", (test) => {
     await withFakeCluster(1, async (cluster) => {
       let aheadMs = 0;
       const clock = { ...BOOTTIME, nowMs: () => performance.now() + aheadMs };
-      const client = new Client({ addresses: cluster.addresses, ...PATIENCE }, { clock });
+      const client = new ReleasingClient({ addresses: cluster.addresses, ...PATIENCE }, { clock });
       const lock = await client.acquire("a", { ttlMs: 10_000 });
       lock.throwIfLost();
       // Simulates a pause of the event loop, the process or the machine.
@@ -1119,16 +1123,19 @@ suite("client/lock: giving up", (test) => {
     });
   });
 
-  test("close() notifies holders, releases their locks, cancels waits and rejects new requests", async () => {
+  test("close() notifies holders, waits for their releases, cancels waits and rejects new requests", async () => {
     await withClient({}, async ({ cluster, client }) => {
       cluster.occupy("b");
       const lock = await client.acquire("a");
       const waiting = rejection(client.acquire("b", { waitMs: Infinity }));
       await until("it waits", () => cluster.waiters("b") === 1);
-      await client.close();
+      const closed = Client.prototype.close.call(client);
 
       assert.instance(await waiting, ClientClosedError);
       assert.is((lock.signal.reason as LockLostError).reason, "client-closed");
+      assert.is(cluster.owner("a"), lock.owner);
+      assert.is(await lock.release(), true);
+      await closed;
       assert.is(cluster.owner("a"), null);
       await until("nobody waits", () => cluster.waiters("b") === 0);
       assert.instance(await rejection(client.acquire("c")), ClientClosedError);
@@ -1208,7 +1215,7 @@ suite("client/lock: bound to the connection", (test) => {
     await withFakeCluster(1, async (cluster) => {
       let aheadMs = 0;
       const clock = { ...BOOTTIME, nowMs: () => performance.now() + aheadMs };
-      const client = new Client({ addresses: cluster.addresses, ...PATIENCE }, { clock });
+      const client = new ReleasingClient({ addresses: cluster.addresses, ...PATIENCE }, { clock });
       const lock = await client.acquire("a", { bind: true, ttlMs: 60_000 });
       lock.throwIfLost();
       aheadMs = 2_000;
@@ -1378,7 +1385,7 @@ suite("client/lock: another mode", (test) => {
     }
   });
 
-  test("an upgrade does not adopt a grant that follows a loss, and close() releases it", async () => {
+  test("an upgrade does not adopt a grant that follows a loss, and withdraws it", async () => {
     for (const isGivenUp of [false, true]) {
       await withClient({}, async ({ cluster, client }) => {
         const lock = await client.shared("a", { ttlMs: 60_000 });
@@ -1567,7 +1574,7 @@ suite("client/withLock", (test) => {
     });
   });
 
-  test("close() releases a lost reentrant lock", async () => {
+  test("a lost reentrant lock can be released while the client closes", async () => {
     await withClient({}, async ({ cluster, client }) => {
       const terms = { owner: "me", reentrant: true } as const;
       const lost = await client.acquire("a", { ...terms, ttlMs: 100, renew: false });

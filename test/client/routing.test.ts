@@ -2,10 +2,11 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { hashSlot } from "../../src/base/slots/hash-slot.ts";
-import { Client } from "../../src/client/client.ts";
+import type { Client } from "../../src/client/client.ts";
 import { BOOTTIME } from "../../src/client/clock.ts";
 import type { AcquireOptions } from "../../src/client/options.ts";
 import { keyIn } from "../support/moves.ts";
+import { ReleasingClient } from "../support/releasing-client.ts";
 import { suite } from "../support/suite.ts";
 import { withFakeCluster, type FakeCluster } from "./fake-cluster.ts";
 
@@ -37,7 +38,10 @@ async function withScene(listed: number, body: (scene: Scene) => Promise<void>):
   await withFakeCluster(4, async (cluster) => {
     let aheadMs = 0;
     const clock = { ...BOOTTIME, nowMs: () => BOOTTIME.nowMs() + aheadMs };
-    const client = new Client({ addresses: cluster.addresses.slice(0, listed) }, { clock });
+    const client = new ReleasingClient(
+      { addresses: cluster.addresses.slice(0, listed) },
+      { clock },
+    );
     const nodesFor: Scene["nodesFor"] = async (key, options) => {
       const start = cluster.seen.length;
       await (await client.acquire(key, options)).release();
@@ -76,7 +80,7 @@ suite("client/routing", (test) => {
           return command === "LOCK.WATCH" ? { error: "ERR reached" } : fate(seen);
         };
         const outcome = async (listed: number): Promise<string> => {
-          const client = new Client({ addresses: cluster.addresses.slice(0, listed) });
+          const client = new ReleasingClient({ addresses: cluster.addresses.slice(0, listed) });
           return request(client)
             .then(() => "reached", String)
             .finally(async () => client.close());

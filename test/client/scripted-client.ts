@@ -1,8 +1,9 @@
 /** The production client without sockets: a function supplies the reply to each command. */
-import { Client } from "../../src/client/client.ts";
+import type { Client } from "../../src/client/client.ts";
 import { BOOTTIME } from "../../src/client/clock.ts";
 import type { RawReply } from "../../src/client/connections/link.ts";
 import type { ClientOptions } from "../../src/client/options.ts";
+import { ReleasingClient } from "../support/releasing-client.ts";
 
 export type Outcome = RawReply | Error;
 
@@ -16,6 +17,7 @@ export function replyError(message: string): Error {
 export function scriptedClient(
   script: (args: readonly string[]) => Outcome | Promise<Outcome>,
   options: Partial<ClientOptions> = {},
+  Kind: typeof Client = ReleasingClient,
 ): { client: Client; skip: (ms: number) => void } {
   let skippedMs = 0;
   const call = async (args: readonly string[]): Promise<RawReply> => {
@@ -23,7 +25,7 @@ export function scriptedClient(
     if (outcome instanceof Error) throw outcome;
     return outcome;
   };
-  const client = new Client(
+  const client = new Kind(
     { addresses: ["127.0.0.1:1"], ...options },
     {
       clock: { ...BOOTTIME, nowMs: () => BOOTTIME.nowMs() + skippedMs },

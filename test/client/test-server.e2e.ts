@@ -5,10 +5,11 @@ import { readdirSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { Redis } from "ioredis";
 import * as assert from "uvu/assert";
-import { createClient, type Lock } from "../../src/client/index.ts";
+import type { Lock } from "../../src/client/index.ts";
 import type * as Testing from "../../src/testing/index.ts";
 import { withPaxlock } from "../support/paxlock-process.ts";
 import { untilFree } from "../support/ports.ts";
+import { ReleasingClient } from "../support/releasing-client.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
 import { until } from "../support/until.ts";
@@ -46,7 +47,7 @@ suite(
   (test) => {
     test("expire ends every kind of hold as an expiry, and spares the next holder", async () => {
       await using server = await startPaxlock();
-      await using client = createClient({ addresses: [server.url] });
+      await using client = new ReleasingClient({ addresses: [server.url] });
       const events: string[] = [];
       const subscriber = new Redis(server.url);
       subscriber.on("message", (_, text: string) => events.push(text));
@@ -82,7 +83,7 @@ suite(
 
     test("expire outlasts a shared hold whose session is disconnected", async () => {
       await using server = await startPaxlock();
-      await using client = createClient({ addresses: [server.url] });
+      await using client = new ReleasingClient({ addresses: [server.url] });
       const [holder, observer] = [new Redis(server.url), new Redis(server.url)];
       const [token] = (await holder.call("LOCK.ACQUIRE", "key", "me", 0, "SHARED", "BIND")) as [
         string,
@@ -99,8 +100,8 @@ suite(
 
     test("the options apply, and locks of Redis libraries and other databases can be lost", async () => {
       await using server = await startPaxlock({ password: "p@ss /ü", nxWaitMs: 20_000 });
-      await using client = createClient({ addresses: [server.url], db: 2 });
-      await using stranger = createClient({ addresses: [`127.0.0.1:${server.port}`] });
+      await using client = new ReleasingClient({ addresses: [server.url], db: 2 });
+      await using stranger = new ReleasingClient({ addresses: [`127.0.0.1:${server.port}`] });
       assert.match(await failureOf(stranger.acquire("key")), "NOAUTH");
       const redis = new Redis(`${server.url}/2`);
       const lock = await client.acquire("key", HOUR);
@@ -125,7 +126,7 @@ suite(
       const rounding = exact.replace("= ARGV[1],", "= tonumber(ARGV[1]),");
       for (const largeTokens of [false, true]) {
         await using server = await startPaxlock(largeTokens ? { largeTokens, password: "x" } : {});
-        await using client = createClient({ addresses: [server.url] });
+        await using client = new ReleasingClient({ addresses: [server.url] });
         const redis = new Redis(server.url);
         assert.is(await redis.set("first", "owner", "NX"), "OK");
         const former = await client.acquire("key", HOUR);

@@ -49,6 +49,28 @@ export const CONTRACT = {
     },
   },
 
+  stuckHandle: {
+    title: "close stops renewing a handle, which can still be released after close has returned",
+    async play(scene) {
+      const { driver, key, urls, observer } = scene;
+      // The Python drivers run blocks. `lock-objects.py` checks their handles.
+      if (/^(python|asyncio|cli)/.test(driver.language)) return;
+      const terms = driver.language === "typescript" ? ({ handle: true } as const) : {};
+      const acquire = driver.client(LEASE_MS.unrenewed, urls);
+      const holder = acquire(key, 0, terms);
+      const expiring = acquire(`${key}-short`, 0, { ...terms, ttl: LEASE_MS.faults });
+      const [token] = await Promise.all([holder.token(), expiring.token()]);
+
+      assert.is(await acquire.close().until("ended"), "done", key);
+
+      await holder.until("notified");
+      await until(`${key} expires`, async () => isFree(scene, `${key}-short`));
+      assert.ok(await observer.check(key, token), key);
+      assert.equal([await holder.end(), await expiring.end()], ["lost", "lost"], key);
+      assert.ok(await isFree(scene, key), key);
+    },
+  },
+
   lease: {
     title: "a lock has its own lease, and is renewed with it",
     async play({ driver, key, urls, observer }) {

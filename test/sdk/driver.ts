@@ -49,6 +49,8 @@ export interface Terms {
   readonly owner?: string;
   /** Makes Java take a `java.util.concurrent.locks.Lock` twice. */
   readonly reentrant?: true;
+  /** Makes TypeScript take a handle instead of running a callback. Go and Java use handles anyway. */
+  readonly handle?: true;
 }
 
 /** Calling it starts an acquisition. */

@@ -5,10 +5,11 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
-import { createClient, type Client } from "../../src/client/index.ts";
+import type { Client } from "../../src/client/index.ts";
 import { compile } from "../support/bundle.ts";
 import type { SpawnOptions } from "../support/managed-process.ts";
 import { paxlockCommand, withPaxlock, type Paxlock } from "../support/paxlock-process.ts";
+import { ReleasingClient } from "../support/releasing-client.ts";
 import type { Test } from "../support/suite.ts";
 import { untilWith } from "../support/until.ts";
 import { withPrograms, type Driver, type Job } from "./driver.ts";
@@ -109,7 +110,7 @@ export async function withDrivers(
   body: (drivers: readonly Driver[], observer: Client) => Promise<unknown>,
   clients: Clients | Programs = "libraries",
 ): Promise<void> {
-  await using observer = createClient({ addresses: urls });
+  await using observer = new ReleasingClient({ addresses: urls });
   const programs = typeof clients === "string" ? await programsOf(clients) : clients;
   await withPrograms(programs, async (drivers) => body(drivers, observer));
 }

@@ -4,9 +4,9 @@ import { execFile } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import * as assert from "uvu/assert";
-import { createClient } from "../../src/client/index.ts";
 import { withAgent } from "../support/agent-process.ts";
 import { withPaxlockCluster } from "../support/paxlock-cluster.ts";
+import { ReleasingClient } from "../support/releasing-client.ts";
 import { contents, RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
@@ -83,7 +83,10 @@ suite(
               async (agent) => {
                 const application = await RespClient.connect({ port: agent.port });
                 const addresses = [`127.0.0.1:${nodes[0]}`];
-                const client = createClient({ addresses, ...(hasTls && { tls: contents(files) }) });
+                const client = new ReleasingClient({
+                  addresses,
+                  ...(hasTls && { tls: contents(files) }),
+                });
                 try {
                   assert.is(await application.call("SET", "k", "v"), "OK");
                   await client.acquire("job", { ttlMs: 60_000 });

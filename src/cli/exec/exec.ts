@@ -174,7 +174,14 @@ async function runUnder(
     PAXLOCK_OWNER: lock.owner,
     PAXLOCK_TOKEN: String(lock.token),
   };
-  const child = new ChildCommand(command, { env, killAfterMs, unrenewedMs });
+  let child: ChildCommand;
+  try {
+    child = new ChildCommand(command, { env, killAfterMs, unrenewedMs });
+  } catch (thrown) {
+    // The command never started, and closing the client would not release the lock.
+    await lock.release().catch(() => false);
+    throw thrown;
+  }
   const hold = new MinimumHold(lock, minHoldMs, ttlMs);
   signals.receiver = child.receive;
   const terminate = (): void => {

@@ -12,7 +12,8 @@ import type { Command } from "../requests/attempts.ts";
 import type { Tools } from "../tools.ts";
 
 export class Acquisition {
-  readonly tools: Tools;
+  /** Replaced only for a release after the client has disconnected. */
+  tools: Tools;
   readonly keys: readonly string[];
   readonly owner: string;
   readonly settings: AcquireSettings;

@@ -117,6 +117,13 @@ export class Dialer {
     this.#end.abort();
   }
 
+  /** Returns a dialer for the same nodes, which is open even if this one is closed. */
+  replacement(): Dialer {
+    const dialer = new Dialer(this.settings, this.#platform);
+    dialer.#nodes.splice(0, Infinity, ...this.#nodes);
+    return dialer;
+  }
+
   async #open(endpoint: Endpoint, giveUp: AbortSignal): Promise<Connection> {
     const onWrongCluster = (): boolean => this.#foreign.add(endpoint).size < this.#nodes.length;
     const options = { closed: this.closed, platform: this.#platform, giveUp, onWrongCluster };

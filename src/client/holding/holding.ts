@@ -1,6 +1,6 @@
 /** A held lock, or several that were acquired together. Connects the parts that keep the lock and detect its loss. */
 import type { Acquisition } from "../acquiring/acquisition.ts";
-import { within } from "../clock.ts";
+import { settlesWithin, within } from "../clock.ts";
 import { quoted, RefusedError, RevokedError, UnavailableError, LockLostError } from "../errors.ts";
 import { HoldWatch } from "./hold-watch.ts";
 import { Lease, localDeadlineMs, type LeaseSpan } from "./lease.ts";
@@ -9,9 +9,10 @@ import { ModeChanges } from "./mode-changes.ts";
 import { checkLease, type LockMode } from "../options.ts";
 import { abandon, release } from "./release.ts";
 import { longestLease, renewAll } from "./renewal.ts";
+import { Requester } from "../requests/requester.ts";
 import { isStillTaken, type Releasable } from "./run-while-held.ts";
 import { SessionKeeper } from "./session-keeper.ts";
-import { LazyAbort, signalByClock, unlessAborted } from "../signals.ts";
+import { LazyAbort, LinkedAbort, signalByClock, unlessAborted } from "../signals.ts";
 import { withdraw } from "../acquiring/withdraw.ts";
 
 /** The longest time that a caller waits for a release. */
@@ -52,7 +53,10 @@ export class Holding implements Releasable {
     const holding = new Holding(acquisition, granted, isForCallback);
     try {
       tools.closing.throwIfAborted();
-      if (holding.#keeper !== null) await unlessAborted(holding.#keeper.confirmed, settings.signal);
+      if (holding.#keeper !== null) {
+        const stop = new LinkedAbort(tools.closing, settings.signal);
+        await unlessAborted(holding.#keeper.confirmed, stop.signal).finally(() => stop.unlink());
+      }
       holding.throwIfLost();
       settings.signal?.throwIfAborted();
       return holding;
@@ -173,21 +177,31 @@ export class Holding implements Releasable {
   }
 
   /**
-   * Tells the program to stop, because the client is closing, and resolves after the release. The lock of a running
-   * block is renewed until the block has ended and released it. Call it only once.
+   * Tells the program to stop, because the client is closing. Never releases the lock, because its work may still be
+   * running. The lock of a block is renewed, and the promise resolves after the block has released it. A handle is no
+   * longer renewed, and is awaited until its release, its expiry or `limitMs`. Call it only once.
    */
-  async closeDown(): Promise<void> {
-    if (!this.#isInBlock || this.#release !== null) {
-      this.#lease.lose("client-closed");
-      await this.release();
-      return;
-    }
-    const closed = this.#lease.loss ?? new LockLostError(this.keys, "client-closed");
-    await new Promise<void>((resolve) => {
+  async closeDown(limitMs: number): Promise<void> {
+    const { clock, holdings } = this.#acquisition.tools;
+    // A listener of another lock's signal may have ended this one.
+    if (!holdings.has(this)) return;
+    const finished = new Promise<void>((resolve) => {
       this.#onFinished = resolve;
+    });
+    const isInUse = (): boolean => this.#release === null;
+    if (isInUse() && this.#isInBlock) {
+      const closed = this.#lease.loss ?? new LockLostError(this.keys, "client-closed");
       this.#closed = closed;
       this.#lost.abort(() => closed);
-    });
+    } else if (isInUse()) {
+      this.#lease.lose("client-closed");
+      await settlesWithin(clock, finished, Math.min(limitMs, this.#lease.untilExpiryMs()));
+      if (isInUse()) {
+        this.#keeper?.endSession();
+        this.#finish();
+      }
+    }
+    await finished;
   }
 
   #finish(): void {
@@ -227,6 +241,7 @@ export class Holding implements Releasable {
   async #releaseOnce(): Promise<boolean> {
     const acquisition = this.#acquisition;
     const { clock, settings } = acquisition.tools;
+    const disconnect = this.#reconnectIfClosed();
     const leftMs = Math.max(this.#lease.remainingMs(), settings.attemptTimeoutMs);
     this.#stop();
     const isLost = this.#lease.loss !== null;
@@ -241,8 +256,18 @@ export class Holding implements Releasable {
       this.#keeper?.endSession();
       throw thrown;
     } finally {
+      disconnect?.();
       this.#finish();
     }
+  }
+
+  /** A handle can outlive its client's connections. Returns the function that closes the new ones, if there are any. */
+  #reconnectIfClosed(): (() => void) | null {
+    const { tools } = this.#acquisition;
+    if (!tools.dialer.closed.aborted) return null;
+    const dialer = tools.dialer.replacement();
+    this.#acquisition.tools = { ...tools, dialer, requester: new Requester(dialer) };
+    return () => dialer.close();
   }
 
   /** Runs a cleanup after those of pending mode changes. The owner's new requests wait for it from now on. */
@@ -261,8 +286,10 @@ export class Holding implements Releasable {
   #onLost(error: LockLostError): void {
     const acquisition = this.#acquisition;
     const { ledger } = acquisition.tools;
+    // `closeDown` keeps the session while it waits for the release.
+    const isClosing = error.reason === "client-closed";
     this.#watch.stop();
-    this.#keeper?.endSession();
+    if (!isClosing) this.#keeper?.endSession();
     this.#ended.abort(() => error);
     // A delayed renewal or mode change must not reach the owner's next hold.
     this.#afterModeChanges(async () => {
@@ -270,7 +297,7 @@ export class Holding implements Releasable {
     }).catch(() => undefined);
     if (!this.isLeftAfterLoss) {
       ledger.leave(acquisition);
-      if (!this.#isInBlock || !isStillTaken(error)) this.#finish();
+      if (!isClosing && !(this.#isInBlock && isStillTaken(error))) this.#finish();
     }
     this.#lost.abort(() => error);
   }

@@ -87,6 +87,11 @@ export class Lease {
     return Math.max(0, Math.min(this.#endMs, this.#limitMs) - this.#clock.nowMs());
   }
 
+  /** Returns how long the last confirmed lease lasts in the cluster, also after the loss has been reported. */
+  untilExpiryMs(): number {
+    return Math.max(0, this.#span.sentMs + this.#span.remainingMs - this.#clock.nowMs());
+  }
+
   /** Null unless the lock was lost. */
   get loss(): LockLostError | null {
     return typeof this.#state === "string" ? null : this.#state;

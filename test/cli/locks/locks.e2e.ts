@@ -5,12 +5,13 @@ import { once } from "node:events";
 import { connect, createServer } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
-import { Client } from "../../../src/client/client.ts";
+import type { Client } from "../../../src/client/client.ts";
 import type { Lock } from "../../../src/client/lock.ts";
 import { ManagedProcess } from "../../support/managed-process.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../../support/paxlock-cluster.ts";
 import { paxlockCommand, runPaxlock, withPaxlock } from "../../support/paxlock-process.ts";
 import { freePort } from "../../support/ports.ts";
+import { ReleasingClient } from "../../support/releasing-client.ts";
 import { suite } from "../../support/suite.ts";
 import { withTemporaryDirectory } from "../../support/temporary-directory.ts";
 import { onTerminal } from "../../support/terminal.ts";
@@ -24,7 +25,7 @@ async function withClient(
   addresses: readonly string[],
   body: (client: Client) => Promise<void>,
 ): Promise<void> {
-  const client = new Client({ addresses });
+  const client = new ReleasingClient({ addresses });
   try {
     await body(client);
   } finally {

@@ -4,11 +4,12 @@
  */
 import { mkdir } from "node:fs/promises";
 import * as assert from "uvu/assert";
-import { Client } from "../../../src/client/client.ts";
+import type { Client } from "../../../src/client/client.ts";
 import { ManagedProcess } from "../../support/managed-process.ts";
 import { taken } from "../../support/moves.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../../support/paxlock-cluster.ts";
 import { paxlockCommand, runPaxlock } from "../../support/paxlock-process.ts";
+import { ReleasingClient } from "../../support/releasing-client.ts";
 import type { RespClient } from "../../support/resp-client.ts";
 import { RespError } from "../../support/resp3-reader.ts";
 import { until } from "../../support/until.ts";
@@ -91,7 +92,7 @@ async function withMisdirectedClients(
 ): Promise<void> {
   const others = [...FIRST_NODES, ...NEW_NODES].filter((id) => !nodes.includes(id));
   const addresses = [...others, ...nodes].map((id) => `127.0.0.1:${cluster.clientPort(id)}`);
-  const open = (): Client => new Client({ addresses, ...login, requestTimeoutMs: 60_000 });
+  const open = (): Client => new ReleasingClient({ addresses, ...login, requestTimeoutMs: 60_000 });
   const [holder, waiter, latecomer] = [open(), open(), open()];
   try {
     const lock = await holder.acquire("misdirected", { ttlMs: 2 * LONG_MS });

@@ -85,6 +85,11 @@ async function hold({ job, client, ttlMs, key, signal, args }: Task): Promise<st
     await client.withLocks(key.split(","), options, async (set) =>
       work(job, set, [...set.tokens.values()]),
     );
+  } else if (terms.has("handle")) {
+    const lock = await client.acquire(key, options);
+    await work(job, lock, [lock.token]);
+    await lock.release();
+    lock.throwIfLost();
   } else await client.withLock(key, options, async (lock) => work(job, lock, [lock.token]));
   return "released";
 }

@@ -84,6 +84,23 @@ const DRILLS: Readonly<Record<string, (parts: DrillParts) => Promise<void>>> = {
     gateway.drop("all", 5_000);
     await (await client.acquire(KEY, options)).release();
   },
+
+  "close leaves the lock of a handle taken until its release": async (parts) => {
+    const { client, rival, clock, random } = parts;
+    const lock = await client.acquire(KEY, { ...LONG, bind: random.chance(1, 2) });
+    const closed = client.close();
+    await pause(clock, random.between(1, 700));
+    if (!lock.signal.aborted) throw new Error("the holder was not signalled");
+    if (!(await rival.check(KEY, lock.token))) throw new Error("the lock was freed");
+    await lock.release();
+    await promptly(clock, closed);
+  },
+
+  "close lets the lock of a handle expire": async ({ client, rival, clock }) => {
+    await client.acquire(KEY, { ttlMs: 300 });
+    await promptly(clock, client.close());
+    await (await promptly(clock, rival.acquire(KEY, LONG))).release();
+  },
 };
 
 export async function runDrills(newParts: () => DrillParts): Promise<void> {
