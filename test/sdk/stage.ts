@@ -15,7 +15,7 @@ import { untilWith } from "../support/until.ts";
 import { withPrograms, type Driver, type Job } from "./driver.ts";
 import { overlapping, type OverlappingTest } from "./overlap.ts";
 import { buildJar, buildWheel } from "./packages.ts";
-import { javaProgram, output, pythonProgram } from "./projects.ts";
+import { javaProgram, output, pythonLibraries, pythonProgram } from "./projects.ts";
 
 const until = untilWith({ everyMs: 25 });
 export const LEASE_MS = {
@@ -29,7 +29,7 @@ export const WAIT_MS = 120_000;
 
 export const urlOf = (port: number): string => `redis://127.0.0.1:${port}`;
 
-/** `all` adds the CLI and the oldest supported versions of redis-py and Jedis. */
+/** `all` adds the CLI, gevent, eventlet and the oldest supported versions of redis-py and Jedis. */
 export type Clients = "libraries" | "all";
 export type Programs = Record<string, SpawnOptions>;
 
@@ -40,6 +40,7 @@ const BUILDS: Record<Clients, () => Promise<Programs>> = {
     ...(await programsOf("libraries")),
     cli: await buildCli(),
     ...(await buildOldest()),
+    ...(await buildGreenlets()),
   }),
 };
 
@@ -102,6 +103,15 @@ async function buildOldest(): Promise<Programs> {
     "python-oldest": await buildPython("requirements-oldest.txt"),
     "java-oldest": await buildJava("pom-oldest.xml"),
   };
+}
+
+async function buildGreenlets(): Promise<Programs> {
+  const cwd = project("python");
+  const libraries = await pythonLibraries(join(cwd, "requirements-greenlets.txt"));
+  const manifest = join(cwd, "requirements.txt");
+  const python = await pythonProgram(cwd, manifest, "", await buildWheel(), libraries);
+  const under = (library: string) => ({ ...python, args: ["green-driver.py", library] });
+  return { "python-gevent": under("gevent"), "python-eventlet": under("eventlet") };
 }
 
 /** Runs `body` with a driver for each client. `observer` is the test's own client. */

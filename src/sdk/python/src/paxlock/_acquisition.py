@@ -5,11 +5,9 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-import os
 import threading
 import time
 from collections.abc import Callable, Sequence
-from concurrent.futures import Future
 from contextlib import suppress
 from typing import Any, NamedTuple
 
@@ -18,8 +16,9 @@ from ._errors import Cancelled, Closed, LockLost, NotAcquired, Unavailable
 from ._lines import Place
 from ._link import Attempt
 from ._listener import GONE
-from ._loop import Task, sleep
+from ._loop import FORKED, Task, sleep
 from ._requester import REQUEST_TIME, Commands, Requester
+from ._threads import Event, Future, Mutex
 
 RELEASE_TIME = 5
 
@@ -42,7 +41,7 @@ def current_task() -> asyncio.Task[Any] | None:
 class Acquisition:
     """The coroutines run in the client's loop. All other methods are thread-safe."""
 
-    def __init__(self, core: Core, terms: Terms, lost: threading.Event, is_block: bool) -> None:
+    def __init__(self, core: Core, terms: Terms, lost: Event, is_block: bool) -> None:
         self.core, self.terms, self.lost = core, terms, lost
         self.keys, self.name = core.nodes.encode(*terms.keys), ", ".join(map(str, terms.keys))
         self.tokens: dict[bytes, bytes] = {}
@@ -53,8 +52,7 @@ class Acquisition:
         self.is_handed_out = self._is_released = False
         self.needs_info = not terms.mode or terms.mode[0] == "DATA"
         self.thread, self.task, self.is_block = threading.current_thread(), current_task(), is_block
-        self._revoked: threading.Event | None = None
-        self._mutex = threading.RLock()
+        self.revoked, self._mutex = Event(), Mutex()
         self._deadline, self._hold_end, self._end = 0.0, math.inf, time.monotonic() + terms.wait
         self._place: Place | None = None
         self._keeper: Task | None = None
@@ -67,12 +65,6 @@ class Acquisition:
         head = [b"LOCK.ACQUIREALL", b"%d" % len(self.keys)] if len(self.keys) > 1 else [b"LOCK.ACQUIRE"]
         self._request = [[*head, *self.keys, self._owner, self._ttl_ms, *options]]
         self._requester = Requester(core.nodes, terms.ttl, self.keys[0], self._owner, id)
-
-    @property
-    def revoked(self) -> threading.Event:
-        with self._mutex:
-            self._revoked = self._revoked or threading.Event()
-            return self._revoked
 
     def watch_revocation(self) -> threading.Event:
         if not self.needs_info:
@@ -96,17 +88,22 @@ class Acquisition:
         return self.core.loop.spawn(self._acquire(first))
 
     def hand_out(self) -> None:
+        if self.core.loop.is_forked:  # The child has a copy of the greenlet or task that was waiting.
+            raise RuntimeError(f"{self.name}: {FORKED}")
+        is_renewed = self.is_renewed()  # A busy event loop may resume its task long after the grant.
         with self._mutex:
             if self.core.is_closed:
                 self.give_up(Closed())
-            elif not self.is_renewed():  # A busy event loop may resume its task long after the grant.
+            elif not is_renewed:
                 self.give_up(LockLost(f"{self.name}: {self.reason}"))
             if self.error is not None:
                 raise self.error
-            self.is_handed_out = True
+            self.is_handed_out, self.lost.refresh = True, self.is_renewed
 
     def give_up(self, error: BaseException) -> bool:
         """Withdraws the request, unless the application has the lock. A grant is then never handed out."""
+        if self.core.loop.is_forked:
+            return not self.is_handed_out
         with self._mutex:
             if self.is_handed_out:
                 return False
@@ -121,14 +118,20 @@ class Acquisition:
 
     def check(self) -> None:
         self.is_renewed()
+        if self.core.loop.is_forked:
+            raise LockLost(f"{self.name}: {FORKED}")
         with self._mutex:  # Waits until `lost` is set too.
             if self.reason:
                 raise LockLost(f"{self.name}: {self.reason}")
 
     def is_renewed(self) -> bool:
         """Reads the clock, because timers run late after a pause."""
+        if self.core.loop.is_forked:  # The parent may release the lock at any time.
+            self.lost.set()
+            return False
         now = time.monotonic()
-        if not self._requester.is_stopped and now >= min(self._deadline, self._hold_end):
+        # Another thread may have stopped the renewals without having set `lost` yet, so call `lose` regardless.
+        if now >= min(self._deadline, self._hold_end):
             self.lose("the lease could not be renewed in time" if now < self._hold_end else "max_hold has passed")
         return not self._requester.is_stopped
 
@@ -149,7 +152,7 @@ class Acquisition:
                 on_loss()
 
     def release(self, may_block: bool) -> Future[None] | None:
-        if os.getpid() != self.core.pid:  # A forked child must not release its parent's lock.
+        if self.core.loop.is_forked:  # A forked child must not release its parent's lock.
             return None
         self.is_renewed()
         with self._mutex:
@@ -308,6 +311,7 @@ class Acquisition:
             raise failure
 
     def _finish(self, is_confirmed: bool) -> None:
+        self.lost.refresh = None
         self.core.leave(self, self.terms.owner, is_confirmed)
         if self._keeper is not None:
             self._keeper.wake()

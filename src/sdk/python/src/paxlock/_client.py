@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import asyncio
 import math
 import os
 import time
 import weakref
 from collections.abc import AsyncGenerator, Generator, Iterable, Sequence
-from concurrent import futures
 from typing import Any
 
 from ._acquisition import Terms
@@ -141,7 +139,7 @@ class Paxlock:
         """Like `observe`, for `async for`."""
         with (core := self._core()).requester(key, self._ttl) as (requester, name):
             observer = Observer(requester, name)
-            while await asyncio.wrap_future(core.loop.spawn(observer.advance())):
+            while await core.loop.spawn(observer.advance()).async_result():
                 yield observer.leader
 
     def enable_priorities(self, key: str) -> None:
@@ -159,14 +157,14 @@ class Paxlock:
         its lock until it ends. A handle is no longer renewed.
         """
         if closing := self._core().close(is_blocking=True):
-            futures.wait([closing], CLOSE_TIME + 1)
+            closing.wait(CLOSE_TIME + 1)
 
     async def async_close(self) -> None:
         """Like `close`, but lets the other tasks leave their blocks meanwhile."""
         core = self._core()
         with core.sparing_current_task():
             if closing := core.close(is_blocking=False):
-                await asyncio.wrap_future(closing)
+                await closing.async_result()
 
     def _core(self) -> Core:
         pid = os.getpid()

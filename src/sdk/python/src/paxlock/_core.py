@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import os
-import threading
 import time
 from collections import deque
 from collections.abc import Iterator, Sequence
-from concurrent.futures import Future
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
@@ -18,6 +16,7 @@ from ._listener import Listener
 from ._loop import sleep
 from ._nodes import Nodes
 from ._requester import Requester
+from ._threads import Future, Mutex, new_lock
 
 if TYPE_CHECKING:
     from ._acquisition import Acquisition
@@ -34,15 +33,15 @@ class Core:
     """All methods are thread-safe."""
 
     def __init__(self, urls: Sequence[str], options: dict[str, Any]) -> None:
-        self.pid, self.is_closed = os.getpid(), False
+        self.is_closed = False
         self.nodes = Nodes(urls, options)
         self.loop, self.lines, self.listener = self.nodes.loop, Lines(), Listener(self.nodes)
         self._acquisitions: set[Acquisition] = set()
         self._requesters: set[Requester] = set()
         self._granted: deque[tuple[float, Acquisition]] = deque()
-        self._sweeping = threading.Lock()
+        self._sweeping = new_lock()
         self._owners: dict[str, list[Acquisition]] = {}
-        self._owners_mutex = threading.RLock()
+        self._owners_mutex = Mutex()
         self._suffix = random_id()
 
     def enter(self, acquisition: Acquisition) -> None:

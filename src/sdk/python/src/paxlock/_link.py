@@ -3,19 +3,23 @@
 from __future__ import annotations
 
 import math
+import os
 import selectors
 import ssl
-import threading
 import time
+import weakref
 from collections import deque
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import Any
 
 import redis
 from redis.connection import DefaultParser
 
+from . import _hubs
 from ._errors import is_node_failure
-from ._loop import Loop, in_thread
+from ._loop import Loop
+from ._threads import Event
 
 STEP_TIME = 20  # A connection that is silent for this long is closed.
 _WOULD_BLOCK = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
@@ -43,20 +47,22 @@ class Attempt:
 
 
 class Link:
-    """Belongs to the loop's thread, except that any thread may take an idle one for `exchange`."""
+    """Belongs to the loop's thread, but in an unpatched process any thread may take an idle one for `exchange`."""
 
     def __init__(self, loop: Loop, connection: Any, on_idle: Callable[[Link], None]) -> None:
         self.is_closed = self.has_failed = self.has_session = False
         self.on_message: Callable[[bytes, bytes], None] | None = None
         self.active = time.monotonic()  # When the last reply arrived, or the wait for one began.
-        self.dialed = threading.Event()
+        # A greenlet of the loop's hub needs no mailbox to wait for another.
+        self.dialed = hubs.new_event() if (hubs := _hubs.of_sockets()) else Event()
         self._loop, self._connection, self._on_idle = loop, connection, on_idle
         self._socket: Any = None
         self._pending: deque[Attempt] = deque()
         self._input, self._output, self._events = b"", bytearray(), 0
+        _links.add(self)
 
     def dial(self, after: Link | None = None) -> None:
-        """Connects in another thread, because name lookups and logins block."""
+        """Connects in another thread or greenlet, because name lookups and logins block."""
 
         def connect() -> None:
             failure = None
@@ -69,7 +75,7 @@ class Link:
             self.dialed.set()
             self._loop.call(lambda: self._connected(failure))
 
-        in_thread(connect)
+        self._loop.run_blocking(connect)
 
     def is_silent(self, seconds: float) -> bool:
         return bool(self._pending) and time.monotonic() >= self.active + seconds
@@ -223,6 +229,25 @@ class Link:
             if events:
                 self._loop.selector.register(self._socket, events, self)
             self._events = events
+
+
+_links: weakref.WeakSet[Link] = weakref.WeakSet()
+
+
+def _disconnect_child() -> None:
+    """A child's copies of the sockets would keep a dead parent's waiters queued.
+
+    The descriptors are replaced instead of closed, because the socket objects still own their numbers.
+    """
+    for link in list(_links):
+        if (sock := getattr(link._connection, "_sock", None)) is not None and sock.fileno() >= 0:
+            with suppress(OSError), open(os.devnull, "rb", buffering=0) as null:
+                os.dup2(null.fileno(), sock.fileno(), inheritable=False)
+    _links.clear()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_disconnect_child)
 
 
 def fields(pairs: list[Any] | None) -> dict[bytes, Any]:

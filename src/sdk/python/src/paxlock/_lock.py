@@ -8,12 +8,13 @@ import inspect
 import logging
 import threading
 from collections.abc import Callable, Coroutine
-from concurrent import futures
 from typing import Any, TypeVar, cast
 
 from ._acquisition import RELEASE_TIME, Acquisition, Terms
 from ._core import Core
 from ._errors import Cancelled, Closed, NotAcquired
+from ._loop import FORKED
+from ._threads import Event, Future, new_lock
 
 Function = TypeVar("Function", bound=Callable[..., Any])
 
@@ -23,17 +24,19 @@ _WITHDRAW_TIME = 0.1  # After an error, a slower withdrawal continues in the bac
 class Lock:
     """One acquisition of a lock, permit or leadership. Send `token` with every write.
 
-    The event `lost` is set when it is lost. `tokens` has the token of each key. `key` and `token` are the first key's.
+    The event `lost` is set when it is lost, and reads the clock like `check`. `tokens` has the token of each key. `key`
+    and `token` are the first key's.
     """
 
     def __init__(self, core: Callable[[], Core], terms: Terms) -> None:
         self.key: str = terms.keys[0]
         self.token = 0
         self.tokens: dict[str, int] = {}
-        self.lost = threading.Event()
+        self._lost = Event()
+        self.lost: threading.Event = self._lost
         self._core, self._terms = core, terms
         self._acquisition: Acquisition | None = None
-        self._unused = threading.Lock()
+        self._unused = new_lock()
         self._is_cancelled = False
 
     @property
@@ -58,7 +61,7 @@ class Lock:
     def _new(self, is_block: bool) -> Acquisition:
         if not self._unused.acquire(blocking=False):
             raise RuntimeError(f"a lock object is for one acquisition: ask the client for {self.key} again")
-        self._acquisition = Acquisition(self._core(), self._terms, self.lost, is_block)
+        self._acquisition = Acquisition(self._core(), self._terms, self._lost, is_block)
         if self._is_cancelled:
             self.cancel()
         return self._acquisition
@@ -68,17 +71,18 @@ class Lock:
         self.tokens = {key: int(acquisition.tokens[name]) for key, name in zip(self._terms.keys, acquisition.keys)}
         self.token = self.tokens[self.key]
 
-    def _proclaim(self, data: str) -> futures.Future[None]:
+    def _proclaim(self, data: str) -> Future[None]:
         acquisition = self._held()
-        if acquisition.core is not self._core():
-            raise RuntimeError(f"{self.key} belongs to the process from which this one was forked")
+        if acquisition.core.loop.is_forked:
+            raise RuntimeError(f"{self.key}: {FORKED}")
         if acquisition.core.is_closed:
             raise Closed
         acquisition.check()
         return acquisition.core.loop.spawn(acquisition.proclaim(data))
 
     def _raise_if_lost(self) -> None:
-        if self.lost.is_set():
+        # A forked child that only leaves its parent's block has lost nothing.
+        if not self._held().core.loop.is_forked and self.lost.is_set():
             self.check()
 
     def _decorate_async(self, function: Function) -> Function:
@@ -147,13 +151,13 @@ class BlockingLock(Lock):
             if not acquisition.give_up(error):
                 self._release()
             elif acquisition.cleanup is not None:
-                futures.wait([acquisition.cleanup], _cleanup_time(error))
+                acquisition.cleanup.wait(_cleanup_time(error))
             raise
         return self
 
     def _release(self) -> None:
         # The loop's thread no longer runs while the interpreter shuts down.
-        if (release := self._held().release(may_block=True)) and futures.wait([release], RELEASE_TIME + 1).done:
+        if (release := self._held().release(may_block=True)) and release.wait(RELEASE_TIME + 1):
             release.result()
 
 
@@ -174,7 +178,7 @@ class AsyncLock(Lock):
 
     async def proclaim(self, data: str) -> None:
         """Replaces the data that observers see. The token stays the same."""
-        await asyncio.wrap_future(self._proclaim(data))
+        await self._proclaim(data).async_result()
 
     async def __aenter__(self) -> AsyncLock:
         task: Any = asyncio.current_task()
@@ -209,17 +213,17 @@ class AsyncLock(Lock):
         acquisition = self._new(is_block)
         try:
             if request := acquisition.start(may_block=False):
-                await asyncio.wrap_future(request)
+                await request.async_result()
             self._take(acquisition)
         except (Exception, asyncio.CancelledError) as error:
             if acquisition.give_up(error) and acquisition.cleanup is not None:
-                await asyncio.wait([asyncio.wrap_future(acquisition.cleanup)], timeout=_cleanup_time(error))
+                await acquisition.cleanup.async_wait(_cleanup_time(error))
             raise
         return acquisition
 
     async def _release(self) -> None:
         if release := self._held().release(may_block=False):
-            await asyncio.wrap_future(release)
+            await release.async_result()
 
     def _interrupt(self) -> None:
         task: Any = self._held().task

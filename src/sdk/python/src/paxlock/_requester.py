@@ -9,6 +9,7 @@ import random
 import time
 from collections.abc import Callable, Sequence
 
+from . import _hubs
 from ._errors import BAD_CERTIFICATE, Deadlock, Unavailable, is_node_failure, is_temporary
 from ._link import Attempt
 from ._loop import Task, sleep
@@ -60,8 +61,11 @@ class Requester:
     def try_here(self, commands: Commands, wait: float = 0, is_cleanup: bool = False) -> Attempt | None:
         """Makes a first attempt in the caller's thread, which costs far less CPU time than a switch to the loop.
 
-        Returns None without an idle connection. Unless the attempt has succeeded, pass it to `send`.
+        Returns None without an idle connection, or if patched sockets are tied to the loop's thread. Unless the attempt
+        has succeeded, pass it to `send`.
         """
+        if _hubs.current() is not None:
+            return None
         index = self._nodes.current
         link = self._nodes.all[index].take_idle()
         if link is None:
