@@ -26,6 +26,12 @@ import {
 /** The initial buffer size. Under load, a commit has tens of kilobytes. */
 const BUFFER_BYTES = 256 * 1024;
 
+/**
+ * The number of consecutive small writes after which a very large buffer is dropped. A shared buffer is freed only when
+ * both threads have collected it, and the worker rarely collects, so a new one for each checkpoint would accumulate.
+ */
+const BUFFER_KEPT_WRITES = 4096;
+
 /** The threads keep their data in buffers, so V8's default of 48 MB or more would hold only garbage. */
 const THREAD_LIMITS = { maxYoungGenerationSizeMb: 3 };
 
@@ -49,7 +55,7 @@ export interface ThreadOptions extends Pick<
  */
 export class WorkThread {
   /** The bytes of the next write. The caller must not modify them between {@link write} and its callback. */
-  readonly bytes = new ByteWriter(BUFFER_BYTES, sharedBytes);
+  readonly bytes = new ByteWriter(BUFFER_BYTES, sharedBytes, BUFFER_KEPT_WRITES);
   /** The total time of successful writes. It excludes the thread's startup and waits for the event loop. */
   writeUs = 0;
   readonly #name: ThreadName;

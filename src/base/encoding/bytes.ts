@@ -49,13 +49,20 @@ export type Allocate = (bytes: number) => Uint8Array;
 /** A growing buffer to write into; see the table above for the formats. */
 export class ByteWriter {
   readonly #allocate: Allocate;
+  readonly #keptResets: number;
+  /** The consecutive resets at which a very large buffer was mostly unused. */
+  #wastefulResets = 0;
   #bytes: Uint8Array;
   #view: DataView;
   #length = 0;
 
-  /** `allocate` must return a whole new buffer on each call, not a view into a larger one. */
-  constructor(initialBytes: number = INITIAL_BYTES, allocate: Allocate = plainBytes) {
+  /**
+   * `allocate` must return a whole new buffer on each call, not a view into a larger one. With `keptResets`, a very
+   * large buffer is kept until it has been mostly unused at that many consecutive resets.
+   */
+  constructor(initialBytes = INITIAL_BYTES, allocate: Allocate = plainBytes, keptResets = 0) {
     this.#allocate = allocate;
+    this.#keptResets = keptResets;
     this.#bytes = allocate(initialBytes);
     this.#view = new DataView(this.#bytes.buffer);
   }
@@ -67,8 +74,12 @@ export class ByteWriter {
 
   /** Discards the written bytes. Keeps the buffer unless it has grown very large. */
   reset(): void {
+    const used = this.#length;
     this.#length = 0;
     if (this.#bytes.length <= MOST_KEPT_BYTES) return;
+    this.#wastefulResets = 4 * used < this.#bytes.length ? this.#wastefulResets + 1 : 0;
+    if (this.#wastefulResets < this.#keptResets) return;
+    this.#wastefulResets = 0;
     this.#bytes = this.#allocate(INITIAL_BYTES);
     this.#view = new DataView(this.#bytes.buffer);
   }

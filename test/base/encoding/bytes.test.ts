@@ -132,6 +132,21 @@ suite("base/bytes", (test) => {
     assert.ok(writer.buffer().length <= 64 * 1024);
     assert.is(writer.length, 0);
   });
+
+  test("with keptResets, a huge buffer is kept while it is needed, and dropped afterwards", () => {
+    const huge = new Uint8Array(5 * 1024 * 1024);
+    const writer = new ByteWriter(1024, undefined, 3);
+    const sizesAfter = (...lengths: number[]): number[] =>
+      lengths.map((length) => {
+        writer.bytes(huge.subarray(0, length));
+        writer.reset();
+        return writer.buffer().length;
+      });
+
+    const kept = sizesAfter(huge.length, 1, 1, huge.length, 1, 1);
+    assert.equal(new Set(kept), new Set([huge.length]));
+    assert.equal(sizesAfter(1), [1024]);
+  });
 });
 
 suite("base/crc32c", (test) => {
