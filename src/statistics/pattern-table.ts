@@ -5,7 +5,7 @@
  */
 import { NAME_PATTERNS_MAX } from "../base/limits.ts";
 import { matchesGlob } from "../machine/keyspace/glob.ts";
-import { crowdedFold, foldsOf, withoutAddresses } from "./name-folding.ts";
+import { FoldIndex, foldsOf, withoutAddresses } from "./name-folding.ts";
 import { patternHash, patternOf } from "./name-pattern.ts";
 import { PatternRow } from "./pattern-row.ts";
 
@@ -26,15 +26,29 @@ interface Configured {
 }
 
 class DatabaseRows {
-  readonly rows = new Map<string, PatternRow>();
+  readonly #rows = new Map<string, PatternRow>();
+  readonly rows: ReadonlyMap<string, PatternRow> = this.#rows;
+  /** Has the patterns of the rows, except the configured ones. */
+  readonly folds = new FoldIndex();
+  readonly #configured: readonly Configured[];
   readonly others: PatternRow;
   /** No row has a lower score. */
   lowestScore = 0;
   readonly #candidates = new Int32Array(CANDIDATES);
   readonly #candidateScores = new Int32Array(CANDIDATES);
 
-  constructor(db: number, minute: number) {
+  constructor(db: number, minute: number, configured: readonly Configured[]) {
     this.others = new PatternRow(db, null, minute);
+    this.#configured = configured;
+  }
+
+  set(pattern: string, row: PatternRow): void {
+    if (!this.#rows.has(pattern) && this.#mayFold(pattern)) this.folds.add(pattern);
+    this.#rows.set(pattern, row);
+  }
+
+  delete(pattern: string): void {
+    if (this.#rows.delete(pattern) && this.#mayFold(pattern)) this.folds.delete(pattern);
   }
 
   /** Runs a majority vote among the patterns that share a counter. Returns a lower limit for this pattern's score. */
@@ -53,14 +67,22 @@ class DatabaseRows {
 
   /** Evicts the quietest row if its score is below `score`. */
   evictBelow(score: number): boolean {
-    if (score <= this.lowestScore || this.rows.size === 0) return false;
-    const [pattern, quietest] = [...this.rows].reduce((one, other) =>
-      other[1].score < one[1].score ? other : one,
-    );
+    if (score <= this.lowestScore) return false;
+    let quietest: PatternRow | null = null;
+    for (const row of this.#rows.values()) {
+      if (quietest === null || row.score < quietest.score) quietest = row;
+      if (row.score <= this.lowestScore) break;
+    }
+    if (quietest === null) return false;
     this.lowestScore = quietest.score;
     if (quietest.score >= score) return false;
     this.others.absorb(quietest);
-    return this.rows.delete(pattern);
+    this.delete(quietest.pattern as string);
+    return true;
+  }
+
+  #mayFold(pattern: string): boolean {
+    return !this.#configured.some((each) => each.pattern === pattern);
   }
 }
 
@@ -126,7 +148,7 @@ export class PatternTable {
       database.others.advanceTo(minute);
       for (const [pattern, row] of database.rows) {
         row.advanceTo(minute);
-        if (row.isIdle && !row.isData) database.rows.delete(pattern);
+        if (row.isIdle && !row.isData) database.delete(pattern);
       }
     }
     this.#rowsChanged();
@@ -149,7 +171,8 @@ export class PatternTable {
   }
 
   #admit(db: number, name: string, weight: number): PatternRow {
-    const database = this.#databases.get(db) ?? new DatabaseRows(db, this.#minute);
+    const database =
+      this.#databases.get(db) ?? new DatabaseRows(db, this.#minute, this.#configured);
     this.#databases.set(db, database);
     const { rows } = database;
     let score = weight;
@@ -166,7 +189,7 @@ export class PatternTable {
     const pattern = this.patternOf(db, name);
     const row = new PatternRow(db, pattern, this.#minute);
     row.score = score - weight;
-    rows.set(pattern, row);
+    database.set(pattern, row);
     database.lowestScore = Math.min(database.lowestScore, score);
     const isConfigured = this.#configuredFor(name) !== null;
     row.isMerged = isConfigured;
@@ -175,18 +198,18 @@ export class PatternTable {
     return folded ?? row;
   }
 
-  #foldIfCrowded({ rows, others }: DatabaseRows, pattern: string): PatternRow | null {
-    const isFree = (one: string): boolean => !this.#configured.some((each) => each.pattern === one);
-    const fold = crowdedFold(pattern, [...rows.keys()].filter(isFree));
+  #foldIfCrowded(database: DatabaseRows, pattern: string): PatternRow | null {
+    const { rows, others, folds } = database;
+    const fold = folds.crowdedFold(pattern);
     if (fold === null) return null;
     const folded = rows.get(fold.pattern) ?? new PatternRow(others.db, fold.pattern, this.#minute);
     for (const child of fold.children) {
       const row = rows.get(child);
       if (row !== undefined && row !== folded) folded.succeed(row);
-      rows.delete(child);
+      database.delete(child);
     }
     folded.isMerged = true;
-    rows.set(fold.pattern, folded);
+    database.set(fold.pattern, folded);
     return folded;
   }
 
