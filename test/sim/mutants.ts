@@ -224,9 +224,9 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "a history event is skipped on resume",
     file: "cluster/history/stream-export.ts",
-    find: "outbox.read(cursor, HISTORY_BATCH_EVENTS) : null;",
+    find: "outbox.read(cursor, HISTORY_BATCH_EVENTS);",
     replace:
-      "outbox.read(cursor + Number(this.#retryMs > RETRY_MIN_MS), HISTORY_BATCH_EVENTS) : null;\n" +
+      "outbox.read(cursor + Number(this.#retryMs > RETRY_MIN_MS), HISTORY_BATCH_EVENTS);\n" +
       "    if (batch !== null) Object.assign(batch, { after: cursor });",
     flags: ["--history", "--short", "--clients=2", "--faults=none"],
   },
