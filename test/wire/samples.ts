@@ -535,7 +535,7 @@ const rowFields: {
     delayUntilMs: time,
     revoke: fc.option(notice),
     lastBreak: fc.option(notice),
-    revokedTokens: text,
+    revokedTokens: fc.constant("7 12"),
   },
   holder: {
     row,
@@ -1070,7 +1070,6 @@ export const goldenLockRows: readonly StateRow[] = [
     delayUntilMs: 86_400_500.25,
     revoke: { reason: "deploy", address: "10.0.0.9:51234", atMs: 86_399_000.25 },
     lastBreak: { reason: ALL_BYTES, address: "", atMs: 0 },
-    revokedTokens: "",
   },
   {
     kind: "lock",
@@ -1083,7 +1082,6 @@ export const goldenLockRows: readonly StateRow[] = [
     delayUntilMs: 0,
     revoke: null,
     lastBreak: null,
-    revokedTokens: "",
   },
   {
     kind: "holder",

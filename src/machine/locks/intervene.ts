@@ -18,6 +18,7 @@ import type { HolderView } from "./lock-holders.ts";
 import { holderCount, holdersOf, isDataCollection } from "./lock-holders.ts";
 import type { LockBreakOperation } from "./lock-operation.ts";
 import type { Holder, Lock, RevokeNotice } from "./lock-records.ts";
+import { revokeNotice } from "./lock-records.ts";
 
 /** The holders that an operation affects. An exclusive lock on a string key has neither holds nor shared holders. */
 interface Targets {
@@ -54,7 +55,7 @@ export function breakLock(keyspace: Keyspace, operation: LockBreakOperation): Re
     if (error === null) lock.lastBreak = notice;
     breakHolds(keyspace, targets, reason);
   } else {
-    lock.revoke = { ...notice, tokens };
+    lock.revoke = revokeNotice(notice, tokens);
     revokeHolds(keyspace, targets, reason);
   }
   return Math.max(1, holds.length + shared.length);
@@ -76,12 +77,12 @@ function targetsOf(keyspace: Keyspace, item: Item, token: string | undefined): T
   return { lock, item, holds, shared, isOne };
 }
 
-/** Returns {@link RevokeNotice.tokens}. The new notice replaces the last one, so it also covers that one's holders. */
+/** Returns the tokens for the notice, or "" for all. It replaces the last notice, so it also covers that one's holders. */
 function revokedTokens(keyspace: Keyspace, item: Item, token: string | undefined): string {
   if (token === undefined || keyspace.level < FEATURES.breakOneHold) return "";
   const last: RevokeNotice | null = keyspace.locks.find(item.db, item.key)?.revoke ?? null;
-  const named = new Set([token, ...(last?.tokens.split(" ") ?? [])]);
-  const allUntilMs = last?.tokens === "" ? last.atMs : -Infinity;
+  const named = new Set([token, ...(last?.tokens?.split(" ") ?? [])]);
+  const allUntilMs = last !== null && last.tokens === undefined ? last.atMs : -Infinity;
   const holders = holdersOf(item);
   const revoked = holders.filter((one) => named.has(tokenOf(one)) || one.sinceMs <= allUntilMs);
   return revoked.length === holders.length ? "" : revoked.map(tokenOf).join(" ");

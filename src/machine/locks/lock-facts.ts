@@ -92,7 +92,8 @@ export function clientOfHold(item: Item, holder: Holder | null): ClientIdentity 
 
 export function recordBytes({ key, revoke, lastBreak }: Lock): number {
   let bytes = LOCK_RECORD_OVERHEAD_BYTES + key.length;
-  if (revoke !== null) bytes += revoke.reason.length + revoke.address.length + revoke.tokens.length;
+  if (revoke !== null)
+    bytes += revoke.reason.length + revoke.address.length + (revoke.tokens?.length ?? 0);
   if (lastBreak !== null) bytes += lastBreak.reason.length + lastBreak.address.length;
   return bytes;
 }

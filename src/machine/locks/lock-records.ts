@@ -38,8 +38,13 @@ export interface LockNotice {
 }
 
 export interface RevokeNotice extends LockNotice {
-  /** The tokens of the revoked holds, separated by spaces. Empty if all holds that existed at `atMs` are revoked. */
-  readonly tokens: string;
+  /** The tokens of the revoked holds, separated by spaces. Absent if all holds that existed at `atMs` are revoked. */
+  readonly tokens?: string;
+}
+
+/** Digests and packets cover every property of a notice, so an empty one would change those of level 18. */
+export function revokeNotice(notice: LockNotice, tokens = ""): RevokeNotice {
+  return tokens === "" ? notice : { ...notice, tokens };
 }
 
 /** A deadlock that was broken by rejecting a waiter. */
@@ -136,8 +141,8 @@ export class Lock extends LockRecord implements ItemLock {
   }
 
   /** The row stores this part of the notice separately. */
-  get revokedTokens(): string {
-    return this.revoke?.tokens ?? "";
+  get revokedTokens(): string | undefined {
+    return this.revoke?.tokens;
   }
 }
 

@@ -7,7 +7,14 @@ import type { RowLedger } from "../checkpoint/row-ledger.ts";
 import { NOT_STORED } from "../checkpoint/row-ledger.ts";
 import { ElementAnswer } from "./pops/element-answers.ts";
 import { POP_TERMS } from "./pops/elements.ts";
-import { Holder, NO_OPTIONS, SequenceRecord, Session, Ticket } from "./lock-records.ts";
+import {
+  Holder,
+  NO_OPTIONS,
+  revokeNotice,
+  SequenceRecord,
+  Session,
+  Ticket,
+} from "./lock-records.ts";
 import type { Lock, Waiter } from "./lock-records.ts";
 import type { LockStateRow } from "./lock-rows.ts";
 import { markOfRecord } from "./lock-rows.ts";
@@ -154,7 +161,7 @@ export class LockRestore {
     lock.limit = row.limit;
     lock.options = isNone ? NO_OPTIONS : row.options;
     lock.delayUntilMs = row.delayUntilMs;
-    lock.revoke = row.revoke && { ...row.revoke, tokens: row.revokedTokens };
+    lock.revoke = row.revoke && revokeNotice(row.revoke, row.revokedTokens);
     lock.lastBreak = row.lastBreak;
     lock.storedMark = storedMark;
     this.#keyspace.locks.restoreLock(lock);

@@ -42,8 +42,13 @@ export const LOCK_ROW = rowFormat((fields, from: Lock) => ({
   delayUntilMs: fields.number(from.delayUntilMs),
   revoke: fields.optionalPart(NOTICE, from.revoke),
   lastBreak: fields.optionalPart(NOTICE, from.lastBreak),
-  revokedTokens: fields.lastText(from.revokedTokens),
+  ...revokedTokensProperty(fields.lastText(from.revokedTokens ?? "")),
 }));
+
+/** An empty property would change the digest of a row from below the feature `breakOneHold`. */
+function revokedTokensProperty(revokedTokens: string): { readonly revokedTokens?: string } {
+  return revokedTokens === "" ? {} : { revokedTokens };
+}
 
 const OPTIONS = (fields: RowFields, from: LockOptions): LockOptions => ({
   limit: fields.varint(from.limit),

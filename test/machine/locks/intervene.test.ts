@@ -3,6 +3,7 @@ import * as assert from "uvu/assert";
 import { VALUE_BYTES_MAX } from "../../../src/base/limits.ts";
 import { isError, type Reply } from "../../../src/base/reply.ts";
 import { FEATURES } from "../../../src/machine/feature-level.ts";
+import { encodePacketRows } from "../../../src/machine/moves/packet.ts";
 import { OTHER_HOLDERS } from "../../../src/commands/error-replies.ts";
 import { Cluster } from "../../commands/tenant-fixture.ts";
 import { suite } from "../../support/suite.ts";
@@ -116,6 +117,18 @@ suite("machine/locks/intervene", (test) => {
       assert.equal([rig.run(byToken(rig, "break", B)), holders(rig).length], [count, 3 - count]);
     });
   }
+
+  test("below the feature, a revoked lock has the digest and the packet of release 0.15.0", () => {
+    const rig = heldBy([A, B], (owner) => [`lock.acquire k ${owner} 60000 shared`], OLD);
+    rig.run(byToken(rig, "revoke", B));
+    const rows = new Disk().write(rig.machine).changed.filter((row) => row.kind === "lock");
+
+    assert.is(rig.machine.digest(), "7762d560d0330eb6");
+    assert.is(
+      encodePacketRows(rows),
+      '["lock",3,0,"k",2,0,{"limit":0,"policy":"fifo","maxTtlMs":0,"delayMs":0,"maxWaiters":0},0,{"reason":"stuck","address":"","atMs":1000000},null]',
+    );
+  });
 
   test("a break by token admits only the waiters that fit next to the other holders", () => {
     const rig = new CommandRig(0);
