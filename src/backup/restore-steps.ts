@@ -11,10 +11,11 @@ import type { GroupId, Millis } from "../base/ids.ts";
 import { keySlot, KeySlots } from "../base/slots/key-slots.ts";
 import { DEFAULT_USER } from "../commands/access/acl-user.ts";
 import { GROUP_IN_USE, OTHER_RESTORE, RESTORE_NOT_CANCELLABLE } from "../machine/error-replies.ts";
+import { LEAST_FEATURE_LEVEL } from "../machine/feature-level.ts";
 import { inheritedSecrets } from "../machine/history/secrets.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { CounterFloor, LoadedRecord } from "../machine/restore/fields.ts";
-import { loadedRecord } from "../machine/restore/fields.ts";
+import { levelOfRecords, loadedRecord } from "../machine/restore/fields.ts";
 import type { RestoreReport, RestoreStep } from "../machine/restore/steps.ts";
 import type { ClusterRecord } from "../machine/access/records.ts";
 import type { ClusterCopy } from "./copy.ts";
@@ -26,6 +27,9 @@ const RECORD_OVERHEAD_BYTES = 48;
 
 /** How often the groups are read while slots are in transit between them. */
 const COVERAGE_ATTEMPTS = 100;
+
+/** How often the groups are read while their feature level is too low. A new cluster raises it within seconds. */
+const LEVEL_ATTEMPTS = 100;
 
 export interface RestoreTerms {
   readonly holdMs: Millis;
@@ -99,7 +103,36 @@ export function targetError(copy: ClusterCopy, reports: Reports): string | null 
   const hint = unfinished.length === 0 ? "" : `. ${HOW_TO_CANCEL}`;
   if (unfinished.some((other) => other !== id)) return failed(OTHER_RESTORE.text).reason + hint;
   const isUsed = reports.some(({ loading, isEmpty }) => loading === "" && !isEmpty);
-  return isUsed ? failed(GROUP_IN_USE.text).reason + hint : null;
+  if (isUsed) return failed(GROUP_IN_USE.text).reason + hint;
+  const level = missingLevel(copy, reports);
+  if (level === null) return null;
+  return `the copy needs feature level ${level}, and the target has level ${levelOf(reports)}. Start all nodes of the target with this release, run PAXOS.UPGRADE CONFIRM if its level is held, and try again`;
+}
+
+function levelOf(reports: Reports): number {
+  return Math.min(...reports.map(({ level = LEAST_FEATURE_LEVEL }) => level));
+}
+
+/** Returns the feature level that the records of the copy need, or null if all groups have reached it. */
+function missingLevel(copy: ClusterCopy, reports: Reports): number | null {
+  const reached = levelOf(reports);
+  if (copy.level <= reached) return null;
+  let needed = levelOfRecords([...catalogRecords(copy, [])].map(([, record]) => record));
+  for (const part of copy.parts) {
+    for (const record of recordsOf(part, 0)) needed = Math.max(needed, levelOfRecords([record]));
+  }
+  return needed > reached ? needed : null;
+}
+
+/** Like {@link readAllSlots}, but also waits a while for the feature level that the copy needs. */
+export function* readTarget(copy: ClusterCopy): Steps<Reports> {
+  let reports = yield* readAllSlots();
+  const level = missingLevel(copy, reports) ?? 0;
+  for (let attempt = 0; attempt < LEVEL_ATTEMPTS && levelOf(reports) < level; attempt += 1) {
+    yield { kind: "pause" };
+    reports = yield* readAllSlots();
+  }
+  return reports;
 }
 
 const HOW_TO_CANCEL = "To discard the unfinished restore, run paxlock restore --cancel";
@@ -116,7 +149,7 @@ const isFirst = ({ group }: RestoreReport): boolean => group === 0;
 const isOther = ({ group }: RestoreReport): boolean => group !== 0;
 
 export function* restoreSteps(copy: ClusterCopy, terms: RestoreTerms): Steps<RestoreOutcome> {
-  const groups = yield* readAllSlots();
+  const groups = yield* readTarget(copy);
   if (isRestored(copy, groups)) return { kind: "already-restored" };
   const reason = targetError(copy, groups);
   if (reason !== null) return { kind: "refused", reason };

@@ -15,6 +15,7 @@ import { keySlot, KeySlots } from "../../src/base/slots/key-slots.ts";
 import { DATABASES, FIRST_TENANT_DATABASE } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
+import { FEATURES } from "../../src/machine/feature-level.ts";
 import { elementOperation } from "../../src/machine/locks/pops/elements.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import type { CounterFloor, LoadedRecord } from "../../src/machine/restore/fields.ts";
@@ -96,12 +97,17 @@ function run<Result>(
   groups: readonly Group[],
   steps: Steps<Result>,
   deliver: Deliver = (apply) => apply(),
+  // A leader writes an empty entry to raise the feature level of an idle group.
+  pause = (): void => groups.forEach((group) => group.apply()),
 ): Result | Failure {
   const port: RestorePort = {
     readAll: (operation, done) => done(groups.map((group) => group.read(operation))),
     write: (id, operation, done) =>
       done(deliver(() => present(groups[id], "the group exists").apply(operation))),
-    after: (_, task) => task(),
+    after: (_, task) => {
+      pause();
+      task();
+    },
   };
   const outcomes: (Result | Failure)[] = [];
   runSteps(port, steps, (end) => outcomes.push(end));
@@ -173,6 +179,45 @@ function restored(): Group {
 }
 
 suite("backup/restore", (test) => {
+  test("a copy with records of a newer feature level waits for that level, or changes nothing", () => {
+    const level = FEATURES.keyedDigests - 1;
+    for (const write of [
+      operationOf("SET session a"),
+      { kind: "history-secret", secret: "s" } as const,
+    ]) {
+      const old = single();
+      old.apply(write);
+      const copy = copyOf(old);
+      const groups = cluster(2, { level });
+      for (const group of groups) group.apply();
+      const deliver = (): Reply => assert.unreachable("a step was written") ?? null;
+
+      assert.match(
+        verdictOf(planOf(copy, groups)),
+        /^target: the copy needs feature level 19, .* 18/,
+      );
+      assert.is(restore(copy, groups, { deliver }).kind, "refused");
+
+      const steps = restoreSteps(copy, {
+        holdMs: HOLD_MS,
+        floor: floorOf(copy, 1_000),
+        replaces: [],
+      });
+      const rising = [...groups];
+      const pause = (): void =>
+        void Object.assign(rising.pop() ?? single(), { level: level + 1 }).apply();
+      assert.is(run(groups, steps, undefined, pause).kind, "restored");
+    }
+  });
+
+  test("a copy without such records is restored at once into a cluster of the previous level", () => {
+    const old = single();
+    old.apply(operationOf("SET lock a NX"));
+    const groups = cluster(1, { level: FEATURES.keyedDigests - 1 });
+
+    assert.equal(restore(copyOf(old), groups), { kind: "restored", keys: 1 });
+  });
+
   test("hash fields keep their TTLs and count for the freeze, unless they expire within it", () => {
     const [old, target] = [single(), single()];
     old.apply(operationOf("HSETEX h PX 60000 FIELDS 1 long a"));

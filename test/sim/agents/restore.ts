@@ -3,7 +3,7 @@ import { buildCopy } from "../../../src/backup/build-copy.ts";
 import type { ClusterCopy } from "../../../src/backup/copy.ts";
 import { planRestore } from "../../../src/backup/restore-plan.ts";
 import type { Steps } from "../../../src/backup/restore-steps.ts";
-import { readAllSlots, restoreSteps } from "../../../src/backup/restore-steps.ts";
+import { readTarget, restoreSteps } from "../../../src/backup/restore-steps.ts";
 import { AGENT_PATIENCE_MS } from "../../../src/base/limits.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import { ownGroups } from "../../../src/machine/split/sides.ts";
@@ -79,7 +79,7 @@ export function startRestore(
 ): () => string | null {
   let unrest: string | null = "the restore has not ended";
   function* command(): Steps<{ readonly kind: string }> {
-    const reports = yield* readAllSlots();
+    const reports = yield* readTarget(copy);
     const operatorMs = TRUE_WALL_MS + cluster.events.nowMs;
     const { id = "" } = cluster.cluster;
     const target = {

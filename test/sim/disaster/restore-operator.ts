@@ -16,7 +16,7 @@ import type { Steps } from "../../../src/backup/restore-steps.ts";
 import {
   cancelSteps,
   lengthenSteps,
-  readAllSlots,
+  readTarget,
   restoreSteps,
 } from "../../../src/backup/restore-steps.ts";
 import type { Prng } from "../../../src/base/prng.ts";
@@ -96,7 +96,7 @@ export class RestoreOperator {
   }
 
   *#command({ cluster, name }: Target, copy: ClusterCopy): Steps<Ending> {
-    const reports = yield* readAllSlots();
+    const reports = yield* readTarget(copy);
     const trueMs = TRUE_WALL_MS + cluster.events.nowMs;
     // The simulated nodes' own clocks are further apart than a restore accepts.
     const clocksMs = [trueMs + this.#errorsMs.nodes];
