@@ -1,6 +1,8 @@
 /** The history leaves out keys that are written without a condition, and keeps every lock. */
 import * as assert from "uvu/assert";
 import { recordsOf } from "../../../src/backup/loaded-records.ts";
+import { KeySlots } from "../../../src/base/slots/key-slots.ts";
+import { packetRecords } from "../../../src/cluster/abandon/packet-records.ts";
 import { FEATURES } from "../../../src/machine/feature-level.ts";
 import { isItemRow } from "../../../src/machine/keyspace/item.ts";
 import { decodePacket, encodePacketRows } from "../../../src/machine/moves/packet.ts";
@@ -178,6 +180,21 @@ suite("machine/plain-keys", (test) => {
     assert.equal(recorded(steps.map((step) => ({ kind: "recovery-step", id: "old", step }))), [
       ...["granted lock a", "expired lock a"],
     ]);
+  });
+
+  test("an abandon loads a plain key as a lock into a group below the feature level", () => {
+    const rig = newRig();
+    run(rig, ["SET plain a"]);
+    const rows = encodePacketRows(new Disk().write(rig.machine).changed.filter(isItemRow));
+    const packet = `[{"nowMs":0,"tenants":[]},[${rows}]]`;
+    const typesAt = (level: number): string[] =>
+      packetRecords(packet, KeySlots.ALL, {
+        catalog: { tenant: () => null },
+        holdMs: 0,
+        level,
+      }).map(({ type }) => type);
+
+    assert.equal([rig.level, rig.level - 1].map(typesAt), [["plain"], ["lock"]]);
   });
 
   test("below the feature level, every SET is recorded", () => {
