@@ -184,6 +184,15 @@ const CASES: Record<string, (world: World) => Promise<void>> = {
     }
   },
 
+  async "the warnings cover every gap of a period that has too many to list"({ url, sink }) {
+    for (let at = 0; at <= 120; at += 1)
+      await append(sink, "s", [{ sequence: 2 * at + 1, kind: "queued", atMs: 10 * at }]);
+    const { warnings = [] } = await ask(url, OWN, {});
+    const starts = warnings.flatMap(({ code, fromMs }) => (code === "gap" ? [fromMs ?? 0] : []));
+
+    assert.equal([starts.length, Math.min(...starts)], [100, START_MS]);
+  },
+
   async "a gap is recorded, and holds that it affects are uncertain"({ sink, reader, holdsAt }) {
     await append(sink, "s", [{ token: "1" }, { token: "2", key: "other", atMs: 10 }]);
     await append(sink, "s", [

@@ -124,13 +124,15 @@ const HOLDS = `
   ) AS holds
   ORDER BY holds.token`;
 
+const GAPS_MAX = 100;
+
 const GAPS = `
   SELECT ${toMs("from_time")} AS "fromMs", ${toMs("to_time")} AS "toMs",
     (last_sequence - first_sequence + 1)::float8 AS missing
   FROM paxlock.gaps
   WHERE cluster = ${CLUSTER} AND greatest(from_time, to_time) >= ${FROM}
     AND (from_time IS NULL OR least(from_time, to_time) <= ${TO})
-  ORDER BY to_time DESC LIMIT 100`;
+  ORDER BY to_time DESC LIMIT ${GAPS_MAX}`;
 
 const FIRST_GAP = `
   SELECT ${toMs(`min(greatest(least(from_time, to_time), ${FROM}))`)} AS "fromMs"
@@ -218,9 +220,13 @@ export class HistoryReader {
     ]);
   }
 
-  /** Returns the latest gaps that overlap the period. */
+  /** Returns the latest gaps that overlap the period. If there are too many, the last one also spans the older ones. */
   async gaps(period: Period): Promise<StoredGap[]> {
-    return this.#select(GAPS, period, []);
+    const gaps = await this.#select<StoredGap>(GAPS, period, []);
+    const last = gaps[GAPS_MAX - 1];
+    if (last === undefined || last.fromMs === null) return gaps;
+    const fromMs = Math.min(last.fromMs, (await this.firstGapMs(period)) ?? Infinity);
+    return [...gaps.slice(0, -1), { ...last, fromMs }];
   }
 
   /** Returns the start of the first gap that ends in the period, or null. */
