@@ -1,13 +1,15 @@
-/** The lock history that a real build of version 0.5.1 has stored or buffered survives an upgrade. */
+/** The lock history that a real build of an earlier release has stored or buffered survives an upgrade. */
 // runner: release
 // runner: online (installs the packages of an earlier release)
+import { createHash } from "node:crypto";
 import { join } from "node:path";
 import * as assert from "uvu/assert";
+import { readAnswer } from "../../src/history/typed-query.ts";
 import { DRAINED, found, untilInfo, use } from "../history/node-history.ts";
 import { withPaxlock } from "../support/paxlock-process.ts";
 import { withPostgres } from "../support/postgres.ts";
 import { suite } from "../support/suite.ts";
-import { RELEASE_0_5, releasedBuild, unavailable } from "./released-build.ts";
+import { LAST_RELEASE, RELEASE_0_5, releasedBuild, unavailable } from "./released-build.ts";
 
 suite(
   "upgrade/old-history",
@@ -45,6 +47,46 @@ suite(
             ]);
           }
           await untilInfo(client, /dropped=0,/);
+        });
+      });
+    });
+
+    test("a query by owner finds the unkeyed digests of version 0.15.0, also of a hold that spans the upgrade", async () => {
+      const root = await releasedBuild(LAST_RELEASE.commit);
+      const unkeyed = `sha256:${createHash("sha256").update("code").digest("hex")}`;
+      await withPostgres(async (postgres) => {
+        const options = {
+          directory: join(postgres.directory, "node"),
+          args: ["--history", postgres.url(), "--groups", "2"],
+        };
+        await withPaxlock({ ...options, root }, async (node) => {
+          const client = await node.client();
+          await untilInfo(client, /exported=[1-9]/);
+          await use(client, "stored", "code");
+          await client.call("SET", "held", "code");
+          assert.equal(await found(client, "OWNER", "code"), [unkeyed, unkeyed]);
+          await postgres.crash();
+          await use(client, "buffered", "code");
+          await node.kill();
+        });
+        await postgres.start();
+        await withPaxlock(options, async (node) => {
+          const client = await node.client();
+          await use(client, "new", "code");
+          await client.call("DEL", "held");
+          const owners = await found(client, "OWNER", "code");
+          assert.equal(
+            owners.map((owner) => owner.split(":")[0]),
+            ["sha256", "sha256", "hmac", "hmac"],
+          );
+          assert.equal(await found(client, "OWNER", unkeyed), [unkeyed, unkeyed]);
+
+          const query = ["KEY", "held", "OWNER", "code", "HOLDS"];
+          const { events, holds } = readAnswer(String(await client.call("LOCK.HISTORY", ...query)));
+          assert.equal(
+            [events.map(({ kind }) => kind), holds.map(({ status }) => status)],
+            [["granted", "released"], ["released"]],
+          );
         });
       });
     });
