@@ -117,6 +117,8 @@ export interface SlowEntry {
   readonly args: readonly string[];
   readonly address: string;
   readonly clientName: string;
+  /** The database of the connection. */
+  readonly db: number;
 }
 
 /** Counts the keys in all databases of the groups. */

@@ -246,7 +246,7 @@ suite("commands/server", (test) => {
     const server = fakeServer();
     for (let id = 12; id > 0; id -= 1) {
       const entry = { id, wallSeconds: 5, microseconds: 9, args: ["get", "k"] };
-      server.log.push({ ...entry, address: "1.2.3.4:5", clientName: "me" });
+      server.log.push({ ...entry, address: "1.2.3.4:5", clientName: "me", db: 0 });
     }
     const get = (line: string): Reply => replyOf(line, fakeSession(), server);
 

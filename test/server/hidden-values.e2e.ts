@@ -60,6 +60,38 @@ suite("server/hidden-values", (test) => {
     });
   });
 
+  test("SLOWLOG and MONITOR show the commands and keys of a tenant, and none of its values", async () => {
+    await withPaxlock(
+      { args: ["--groups", "1", "--slowlog-log-slower-than", "0"] },
+      async (node) => {
+        const [admin, monitor, app] = [
+          await node.client(),
+          await node.client(),
+          await node.client(),
+        ];
+        await admin.call("TENANT", "SET", "shop");
+        await admin.call("ACL", "SETUSER", "app", "on", ">x", "~*", "+@all", "tenant=shop");
+        await app.call("AUTH", "app", "x");
+        await monitor.call("MONITOR");
+        await fill(app);
+        await app.call("EVAL", "return 'secret-3'", 1, "lock", "secret-4");
+        await app.call(
+          "MSET",
+          ...Array.from({ length: 40 }, (_, at) => (at % 2 ? "secret-5" : `k${at}`)),
+        );
+        await admin.call("SET", "own", "visible");
+
+        let monitored = "";
+        while (!monitored.includes("visible")) monitored += JSON.stringify(await monitor.reply());
+        for (const text of [monitored, await textOf(admin, "SLOWLOG", "GET", -1)]) {
+          assertHidden(text);
+          for (const word of ["HSETEX", "code", "holder", "k28", "visible"])
+            assert.match(text, word);
+        }
+      },
+    );
+  });
+
   test("a user without GET sees no value in replies, scripts, transactions or events", async () => {
     await withPaxlock({ args: ["--groups", "1"] }, async (node) => {
       const [admin, user] = [await node.client(), await node.client()];

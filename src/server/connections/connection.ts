@@ -575,6 +575,7 @@ export class Connection implements ReplyOwner, Subscriber, AnonymousClient {
       args,
       address: this.session.address,
       clientName: this.session.name,
+      db: this.session.db,
     });
   }
 }

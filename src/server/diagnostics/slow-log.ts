@@ -4,8 +4,11 @@
  * Unlike in Redis, the time includes waiting for the disk. Under load every command may be slow, so recording
  * must be cheap: entries go into a ring buffer, and arguments are copied only when they need truncating.
  */
+import { withoutValueArguments } from "../../commands/access/hidden-arguments.ts";
 import { withoutPasswords } from "../../commands/redis/monitor.ts";
 import type { SlowEntry } from "../../commands/statistics.ts";
+import { lookup } from "../../commands/table.ts";
+import { isTenantDatabase } from "../../machine/namespace.ts";
 
 /** As in Redis, an entry keeps at most 32 arguments of at most 128 characters each. */
 const ARGUMENTS_MAX = 32;
@@ -38,11 +41,11 @@ export class SlowLog {
   offer(command: Omit<SlowEntry, "id">): void {
     if (this.thresholdMicroseconds < 0) return;
     if (command.microseconds < this.thresholdMicroseconds) return;
-    const { wallSeconds, microseconds, args, address, clientName } = command;
+    const { wallSeconds, microseconds, args, address, clientName, db } = command;
     const id = this.#nextId;
     this.#nextId += 1;
     const kept = isShort(args) ? args : shorten(args);
-    const entry = { id, wallSeconds, microseconds, args: kept, address, clientName };
+    const entry = { id, wallSeconds, microseconds, args: kept, address, clientName, db };
     if (this.#ring.length < this.#lengthMax) {
       this.#ring.push(entry);
     } else if (this.#lengthMax > 0) {
@@ -60,11 +63,11 @@ export class SlowLog {
     this.#lengthMax = lengthMax;
   }
 
-  /** Newest first, without passwords. */
+  /** Newest first, without passwords and the values of tenants. */
   entries(): readonly SlowEntry[] {
     return this.#oldestFirst()
       .reverse()
-      .map((entry) => ({ ...entry, args: withoutPasswords(entry.args) }));
+      .map((entry) => ({ ...entry, args: shownArguments(entry) }));
   }
 
   reset(): void {
@@ -75,6 +78,12 @@ export class SlowLog {
   #oldestFirst(): SlowEntry[] {
     return [...this.#ring.slice(this.#oldest), ...this.#ring.slice(0, this.#oldest)];
   }
+}
+
+function shownArguments({ args, db }: SlowEntry): readonly string[] {
+  return withoutPasswords(
+    isTenantDatabase(db) ? withoutValueArguments(args, lookup(args)?.spec) : args,
+  );
 }
 
 function isShort(args: readonly string[]): boolean {

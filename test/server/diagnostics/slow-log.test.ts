@@ -4,7 +4,7 @@ import { SlowLog } from "../../../src/server/diagnostics/slow-log.ts";
 import { suite } from "../../support/suite.ts";
 
 function offer(log: SlowLog, args: readonly string[], microseconds = 1_000): void {
-  log.offer({ wallSeconds: 1, microseconds, args, address: "a", clientName: "" });
+  log.offer({ wallSeconds: 1, microseconds, args, address: "a", clientName: "", db: 0 });
 }
 
 suite("server/slow-log", (test) => {
