@@ -1,7 +1,7 @@
 /** Sends a blocking command on a dedicated connection, and continues it on another node if its node fails. */
 import { pause, settlesWithin } from "../clock.ts";
 import { quoted } from "../errors.ts";
-import { classify, finalError, timeoutError } from "./failures.ts";
+import { classify, finalError, mayHaveWaited, timeoutError } from "./failures.ts";
 import type { Command, TimedReply } from "./attempts.ts";
 import { unlessAborted } from "../signals.ts";
 import type { Tools } from "../tools.ts";
@@ -62,8 +62,7 @@ export async function sendBlocking(
       if (failure.retry === "never") throw finalError(thrown, doing, keys);
       const nowMs = clock.nowMs();
       outageSinceMs = failure.retry === "elsewhere" ? (outageSinceMs ?? nowMs) : null;
-      const mayHaveWaited = failure.code === "" ? failure.mayHaveRun : failure.code === "TRYAGAIN";
-      if (nowMs >= (endMs ?? Infinity) && mayHaveWaited) return { sentMs, reply: null };
+      if (nowMs >= (endMs ?? Infinity) && mayHaveWaited(failure)) return { sentMs, reply: null };
       const limitMs = Math.min(giveUpMs, (outageSinceMs ?? Infinity) + requestTimeoutMs);
       if (nowMs >= limitMs || dialer.isMisconfigured(attempt)) {
         throw timeoutError(failure, doing, false);

@@ -62,6 +62,8 @@ const RATE_LIMIT = /^QUOTA .* come back in (\d+) ms$/;
 
 const SESSION_ENDING = /^TRYAGAIN the lock is bound to a disconnected session/;
 
+const INTERRUPTED_WAIT = /^UNKNOWN [^:]*: the (node is stopping|wait was interrupted)/;
+
 /** The errors of OpenSSL and Node.js for a rejected certificate or protocol. */
 const TLS_REJECTION =
   /[ :]certificate\b(?![.:-])|:wrong version number:|alert (protocol version|unknown ca)/;
@@ -83,6 +85,11 @@ export function classify(thrown: unknown): Failure {
     retry: isOfNode ? "elsewhere" : "never",
     mayHaveRun: code === "UNKNOWN",
   };
+}
+
+/** True if the request may have waited in a queue, so that the failure does not show an outage. */
+export function mayHaveWaited({ code, message, mayHaveRun }: Failure): boolean {
+  return code === "" ? mayHaveRun : code === "TRYAGAIN" || INTERRUPTED_WAIT.test(message);
 }
 
 /** True if a bound lock ends within the grace period unless its session is resumed. */
