@@ -34,6 +34,7 @@ suite("machine/kept-records", (test) => {
     for (let request = 1; request <= ROUNDS; request += 1) {
       assert.is(rig.apply(operationOf("RPUSH queue element")), 1);
       rig.apply(operationOf("BLPOP queue 1", request));
+      if (request < ROUNDS) rig.apply({ kind: "pops-delivered", ...HOME, requests: [request] });
     }
 
     assert.equal(rig.apply(lock("job", "me", 1_000)), OK);
