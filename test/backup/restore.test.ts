@@ -12,11 +12,12 @@ import type { Failure, RestoreOutcome, Steps } from "../../src/backup/restore-st
 import { cancelSteps, lengthenSteps, restoreSteps } from "../../src/backup/restore-steps.ts";
 import { present } from "../../src/base/assert.ts";
 import { keySlot, KeySlots } from "../../src/base/slots/key-slots.ts";
-import { DATABASES, FIRST_TENANT_DATABASE } from "../../src/base/limits.ts";
+import { DATABASES, FIRST_TENANT_DATABASE, STATE_DATABASES } from "../../src/base/limits.ts";
 import type { Reply } from "../../src/base/reply.ts";
 import { errorReply, OK } from "../../src/base/reply.ts";
 import { FEATURES } from "../../src/machine/feature-level.ts";
 import { elementOperation } from "../../src/machine/locks/pops/elements.ts";
+import { isRecordDatabase } from "../../src/machine/namespace.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import type { CounterFloor, LoadedRecord } from "../../src/machine/restore/fields.ts";
 import type { RestoreReport } from "../../src/machine/restore/steps.ts";
@@ -625,6 +626,23 @@ suite("backup/restore", (test) => {
       assert.equal(restore(copy, groups, { deliver: disturbed }), { kind: "restored", keys: 2 });
       assert.is(restore(copy, groups).kind, "already-restored");
     }
+  });
+
+  test("cancelling a restore without keys has the events of a flush, as in earlier releases", () => {
+    const fresh = single();
+    const floor = { tokenCounter: 9, nextRow: 0, lockVersion: 0 };
+
+    fresh.apply({ kind: "recovery-step", id: "r", step: { name: "begin", floor } });
+    fresh.apply({ kind: "recovery-step", id: "r", step: { name: "load", records: [] } });
+    fresh.apply({ kind: "recovery-step", id: "r", step: { name: "cancel" } });
+
+    const databases = Array.from({ length: STATE_DATABASES }, (_, db) => db);
+    assert.equal(
+      fresh.machine.events.flatMap((one) =>
+        one.kind === "flushed" ? [[one.position, one.db]] : [],
+      ),
+      databases.filter((db) => !isRecordDatabase(db)).map((db, at) => [at + 1, db]),
+    );
   });
 
   test("a cluster that awaits a restore still awaits one after a restore is cancelled", () => {
