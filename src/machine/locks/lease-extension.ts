@@ -29,7 +29,9 @@ export function extensionDueMs(item: Item, owners: readonly string[]): Millis | 
 export function leaseExtension(item: Item, nowMs: Millis, mostMs: Millis): Operation | null {
   const { db, key } = item;
   const expireMs = Math.min(lengthOf(item), Math.floor(mostMs));
-  if (expireMs < EXTENSION_MS.least || nowMs + expireMs <= item.deadlineMs) return null;
+  // A fraction of a millisecond is no gain, or a script that sets the remaining TTL again would get an extension.
+  const gainMs = Math.floor(nowMs) + expireMs - item.deadlineMs;
+  if (expireMs < EXTENSION_MS.least || gainMs <= 0) return null;
   return {
     kind: "transaction",
     watched: [{ db, key, version: versionOfItem(item) }],

@@ -2,7 +2,8 @@
  * Finds the leases that a command would renew if it ran now. Only admission uses it, so it needs no feature level.
  *
  * The result is a fact and not a guess. A script is previewed only as long as every reply is certain, so one that writes
- * anything but a TTL renews nothing. The exception is a script that the catalogue lists as the upkeep of a collection.
+ * anything but a TTL renews nothing. Neither does one that depends on chance, or on a key that it does not renew, which
+ * may change before the script runs. The exception is a script that the catalogue lists as the upkeep of a collection.
  */
 import type { Millis, WallMillis } from "../../base/ids.ts";
 import { OPERATION_STEPS_MAX } from "../../base/limits.ts";
@@ -13,6 +14,7 @@ import { allows } from "../keyspace/expire-operations.ts";
 import type { Item } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { EvalOperation, Operation, OperationOf } from "../operation.ts";
+import { databaseOf, operationKeys } from "../operations/table.ts";
 import { recognise } from "../script/libraries/catalogue.ts";
 import { plainMilliseconds } from "../script/native-programs.ts";
 import type { ScriptPreview } from "../script/script-preview.ts";
@@ -89,15 +91,20 @@ function leasesOfScript(host: UpkeepHost, script: EvalOperation): Leases {
     run.isCertain = false;
     return PREVIEW_ENDED;
   };
+  const used = new Set<string>();
   const read = (operation: Operation): Reply => {
     const isStale = operation.kind === "ttl" && leases.has(operation.key);
-    const reply =
-      run.isCertain && !isStale && isCheap(operation) ? host.read(operation) : PREVIEW_ENDED;
+    if (!run.isCertain || isStale || !isCheap(operation) || databaseOf(operation) !== db)
+      return stop();
+    for (const key of operationKeys(operation)) used.add(key);
+    const reply = host.read(operation);
     return isError(reply) ? stop() : reply;
   };
+  const draw = (): number => (stop(), 0);
   const write = (operation: Operation): Reply => {
     if (operation.kind !== "expire" && operation.kind !== "set") return stop();
     const { key } = operation;
+    used.add(key);
     const effect = operation.db === db && !leases.has(key) ? effectOf(host, operation) : null;
     if (effect?.leaseMs !== undefined) leases.set(key, effect.leaseMs);
     return effect === null ? stop() : effect.reply;
@@ -111,8 +118,9 @@ function leasesOfScript(host: UpkeepHost, script: EvalOperation): Leases {
   const { level } = host.keyspace;
   const outcome = host.preview.run(
     { ...script, body, stepLimit: PREVIEW_STEP_LIMIT },
-    { level, wallMs: host.wallMs, read, write: upkeep === null ? write : listedWrite },
+    { level, wallMs: host.wallMs, read, draw, write: upkeep === null ? write : listedWrite },
   );
+  if (upkeep === null && used.size > leases.size) return NONE;
   return run.isCertain && outcome.kind === "done" && !isError(outcome.reply) ? leases : NONE;
 }
 

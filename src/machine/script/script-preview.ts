@@ -18,6 +18,8 @@ export interface PreviewHost {
   /** Returns the reply that the script receives. By default, the write seems to succeed. */
   write(operation: Operation): Reply | undefined;
   spent?(steps: number): void;
+  /** See `ScriptHost.draw`. */
+  readonly draw?: (bound: number) => number;
 }
 
 export class ScriptPreview {
@@ -31,7 +33,7 @@ export class ScriptPreview {
 
   /** Later reads do not show a write, so a real run may take another path. */
   run(script: EvalOperation & ScriptRun, host: PreviewHost): ScriptOutcome {
-    const { level, wallMs } = host;
+    const { level, wallMs, draw } = host;
     let { db } = script;
     const call: ScriptHost["call"] = (args) => {
       const command = this.#commands.parse(args, db, level, script.access);
@@ -54,6 +56,7 @@ export class ScriptPreview {
         }
       }
     };
-    return this.#engine.run(script, { call, spent: (steps) => host.spent?.(steps) });
+    const spent = (steps: number): void => host.spent?.(steps);
+    return this.#engine.run(script, { call, spent, ...(draw && { draw }) });
   }
 }

@@ -43,6 +43,13 @@ suite("machine/locks/lease-extension", (test) => {
     assert.is(run("pttl k"), 800);
   });
 
+  test("a script that sets the remaining TTL again gets no extension", () => {
+    const { rig, pass } = stage("set k me nx px 10000");
+    pass(9_500);
+
+    assert.is(rig.machine.inspect.leaseExtension(0, "k", rig.machine.nowMs + 0.5, 500), null);
+  });
+
   test("a key without a lease and a counter are never extended", () => {
     for (const lines of ["set k 1 nx", "incr k; pexpire k 1000"]) {
       const { pass, extension } = stage(lines);

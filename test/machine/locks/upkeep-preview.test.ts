@@ -66,7 +66,7 @@ const LIBRARIES: Record<string, readonly [string, string, string, string?]> = {
     `me ${WALL_MS + 5_000}`,
   ],
   "Redisson's watchdog": [
-    HASH,
+    `${HASH}; hincrby j other 1; pexpire j 1000`,
     `for i = 1, #KEYS do
        if redis.call('hexists', KEYS[i], ARGV[i + 1]) == 1 then redis.call('pexpire', KEYS[i], ARGV[1]) end
      end`,
@@ -113,6 +113,12 @@ const NO_RENEWALS: Record<string, string> = {
   "a renewal and a deletion": `${PEXPIRE} redis.pcall('del', KEYS[1])`,
   "a renewal that is undone": `${PEXPIRE} redis.call('pexpire', KEYS[1], 1)`,
   "a renewal that depends on a write": `if redis.pcall('incr', 'n') ~= 1 then ${PEXPIRE} end`,
+  "a renewal that depends on chance": `if math.random(100) < 100 then ${PEXPIRE} end`,
+  "a renewal that depends on a missing key": `if redis.call('exists', 'n') == 0 then ${PEXPIRE} end`,
+  "a renewal that depends on another key": `if redis.call('get', 'j') == 'x' then ${PEXPIRE} end`,
+  "a renewal that depends on a failed write": `if redis.call('pexpire', 'n', 9) == 0 then ${PEXPIRE} end`,
+  "a renewal that depends on another database": `redis.call('select', 1)
+    if redis.call('exists', KEYS[1]) == 0 then redis.call('select', 0) ${PEXPIRE} end`,
   "a renewal whose condition fails": "redis.call('pexpire', KEYS[1], 5000, 'nx')",
   "a TTL of 0": "redis.call('pexpire', KEYS[1], 0)",
   "a script that may not write": `#!lua flags=no-writes\n${PEXPIRE}`,
