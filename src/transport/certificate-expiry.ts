@@ -23,21 +23,26 @@ export function chainExpiry(
   authorities: readonly X509Certificate[],
 ): Validity {
   const issuers = chain.slice(1).filter(({ ca }) => ca);
-  return earliest([...chain.slice(0, 1), ...withoutRenewed(issuers, authorities)]);
+  return earliest([...chain.slice(0, 1), ...withoutRenewed(issuers, authorities, chain)]);
 }
 
-/** `authorities` has at least one certificate. */
-export function firstToExpire(authorities: readonly X509Certificate[]): Validity {
-  return earliest(withoutRenewed(authorities, []));
+/** `authorities` has at least one certificate. `chain` is a known chain that they may have issued. */
+export function firstToExpire(
+  authorities: readonly X509Certificate[],
+  chain: readonly X509Certificate[],
+): Validity {
+  return earliest(withoutRenewed(authorities, [], chain));
 }
 
 /**
  * Omits each certificate that a later one replaces without a gap. That takes the same subject, key and signer, because
- * a new key verifies nothing that the old one has signed, and another signer may not be trusted.
+ * a new key verifies nothing that the old one has signed, and another signer may not be trusted. Even that is not enough
+ * if a certificate of `chain` names its issuer's serial number.
  */
 function withoutRenewed(
   all: readonly X509Certificate[],
   authorities: readonly X509Certificate[],
+  chain: readonly X509Certificate[],
 ): X509Certificate[] {
   const signers = [...all, ...authorities];
   const renews = (next: X509Certificate, old: X509Certificate): boolean =>
@@ -45,7 +50,10 @@ function withoutRenewed(
     Date.parse(next.validFrom) <= Date.parse(old.validTo) &&
     Date.parse(next.validTo) > Date.parse(old.validTo) &&
     signers.some((signer) => isSignedBy(old, signer) && isSignedBy(next, signer)) &&
-    next.publicKey.equals(old.publicKey);
+    next.publicKey.equals(old.publicKey) &&
+    chain.every(
+      (each) => each.subject === old.subject || !each.checkIssued(old) || each.checkIssued(next),
+    );
   return all.filter((old) => !all.some((next) => renews(next, old)));
 }
 

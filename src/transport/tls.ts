@@ -233,12 +233,12 @@ function readFiles(source: Source): ReadFiles | { readonly ok: false; readonly m
     const base = { cert, key, ...ca, ...policyOptions(policy) };
     checkContext(base, file("cert"));
     const material = { ...base, ...dhParameters(policy) };
-    const authorities = parseCertificates(ca.ca ?? "");
+    const [chain, authorities] = [parseCertificates(cert), parseCertificates(ca.ca ?? "")];
     const expiries = [
-      { kind, ...chainExpiry(parseCertificates(cert), authorities) },
+      { kind, ...chainExpiry(chain, authorities) },
       ...(ca.ca === undefined
         ? []
-        : [{ kind: `${kind}-ca` as const, ...firstToExpire(authorities) }]),
+        : [{ kind: `${kind}-ca` as const, ...firstToExpire(authorities, chain) }]),
     ];
     return { ok: true, material, validFromMs: Date.parse(leaf.validFrom), expiries, stamp };
   } catch (thrown) {

@@ -41,6 +41,16 @@ suite("transport/certificate-expiry", (test) => {
     assert.equal(await beside("another", -1), [50, 1]);
   });
 
+  test("a CA with the same key replaces none that the node's chain names by serial number", async () => {
+    const root = await dated("root", 900);
+    const old = await dated("intermediate", 1, { signer: root });
+    const next = await dated("intermediate", 300, { signer: root, keyOf: old });
+    const leaf = await dated("node", 50, { signer: old, isLeaf: true, namesSerial: true });
+
+    assert.equal(await daysLeft([leaf], [root, old, next]), [50, 1]);
+    assert.equal(await daysLeft([leaf, old, next], [root]), [1, 900]);
+  });
+
   test("an intermediate CA is replaced only by one with its key and its signer", async () => {
     const [root, otherRoot] = [await dated("root", 900), await dated("root", 900)];
     const old = await dated("intermediate", 1, { signer: root });

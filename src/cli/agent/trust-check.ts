@@ -69,7 +69,7 @@ function expiryProblem(
   const used = authorities.filter((ca) => nodeChain.some((each) => isSignedBy(each, ca)));
   return (
     (chain.length === 0 ? null : problemOf("tls-cert-file", chainExpiry(chain, authorities))) ??
-    (used.length === 0 ? null : problemOf("tls-ca-cert-file", firstToExpire(used)))
+    (used.length === 0 ? null : problemOf("tls-ca-cert-file", firstToExpire(used, nodeChain)))
   );
 }
 
