@@ -68,6 +68,29 @@ suite("replica/first-entry", (test) => {
     }
   });
 
+  test("[R5] the floor applies whenever all nodes crash, or the first leader is cut off", () => {
+    for (const fault of ["crash", "cut"]) {
+      for (let delayMs = 0; delayMs < 8; delayMs += 1) {
+        const world = newCluster({ groups: 1 });
+        const first = (): number => world.up.find((node) => node.group(0).isLeader)?.id ?? 0;
+        while (first() === 0) world.pass(1);
+        const failed = first();
+        world.pass(delayMs);
+        if (fault === "cut") {
+          world.cut(failed);
+          world.until("another node leads", () => world.ledByAnother(0, world.node(failed)));
+          world.heal();
+        } else {
+          for (const node of world.nodes) node.kill();
+          for (const node of world.nodes) node.start();
+        }
+        world.pass(3_000);
+
+        assertAtFloor(firstTokens(world, failed));
+      }
+    }
+  });
+
   test("[R5] one wrong clock of three does not move the floor", () => {
     for (const errorMs of [-300 * DAY_MS, 300 * DAY_MS]) {
       for (const node of [1, 2, 3]) {
