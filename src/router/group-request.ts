@@ -30,6 +30,7 @@ import type { LockRequestOperation } from "./lock-replies.ts";
 import { isWait } from "./lock-replies.ts";
 import type { LockSession } from "./lock-session.ts";
 import type { NodeContext } from "./node-context.ts";
+import type { PopDeliveries } from "./pop-deliveries.ts";
 import { hasReceipt } from "./resends.ts";
 import type { Ending } from "./wait-reply.ts";
 import { chooseReply } from "./wait-reply.ts";
@@ -41,6 +42,7 @@ export interface RequestHost {
   readonly table: BlockedTable<GroupRequest>;
   readonly cleanups: LockCleanups;
   readonly sessions: LockSessions;
+  readonly deliveries: PopDeliveries;
   lookUp(requests: readonly GroupRequest[]): void;
   lookUpInAllGroups(request: GroupRequest, notFound: () => void): void;
 }

@@ -53,6 +53,7 @@ export class LockService {
       table: this.blocked,
       cleanups: this.cleanups,
       sessions: this.sessions,
+      deliveries: this.deliveries,
     });
     this.#staleness = new StalenessGuard(context, (group, sinceMs) => {
       this.requests.noteDelay(group, sinceMs);

@@ -9,7 +9,12 @@ import * as errors from "../group/error-replies.ts";
 import { isUnknown } from "../group/reply-outcome.ts";
 import type { RequestState, WaitEnd } from "../machine/locks/find-request.ts";
 import type { ElementRequest } from "../machine/locks/pops/elements.ts";
-import { canPutBack, putBackOperation } from "../machine/locks/pops/elements.ts";
+import {
+  canPutBack,
+  hasElement,
+  putBackOperation,
+  sizeClassOf,
+} from "../machine/locks/pops/elements.ts";
 import { giveUpOperation } from "../machine/locks/release.ts";
 import type { Operation } from "../machine/operation.ts";
 import type { RequestHost, RequestId } from "./group-request.ts";
@@ -153,7 +158,8 @@ export class PopRequest extends GroupRequest {
   #putBack(reply: Reply, endsMs: Millis): void {
     if (this.undo !== null || this.#isSettled) return;
     const { group } = this;
-    const { context, cleanups } = this.host;
+    const { context, cleanups, deliveries } = this.host;
+    if (hasElement(reply)) deliveries.add(this, sizeClassOf(reply) === "large");
     const { nowMs } = context.group(group).summary;
     const operation = putBackOperation(this.#pop, reply, endsMs, { group, nowMs });
     if (operation === null) return;

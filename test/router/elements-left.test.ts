@@ -240,6 +240,18 @@ suite("router/elements-left", (test) => {
     assert.equal(stateOf(leader.group(0).machine, asker), stored);
   });
 
+  test("a group stops keeping an element that is put back", () => {
+    const world = ready();
+    const [leader, node] = [world.leader(0), world.follower(0)];
+    world.answered(leader.write(0, command("rpush", KEY, "a")));
+
+    assert.not(askAndGo(world, node, 1));
+    world.pass(1_000);
+
+    const asker = { session: "", node: node.id, boot: node.core.boot, request: 1 };
+    assert.equal([list(world), stateOf(leader.group(0).machine, asker)], ['["a"]', "unknown"]);
+  });
+
   test("a node checks all of its blocked pops with one query", () => {
     const world = ready();
     const node = world.follower(0);
