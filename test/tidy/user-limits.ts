@@ -104,6 +104,7 @@ export const USER_LIMITS: ReadonlyMap<string, readonly LimitRow[]> = new Map<str
       "REPLAY_BYTES_MAX",
       "RECEIPT_KEPT_MS",
       "RECEIPT_REPLY_BYTES_MAX",
+      "RECEIPT_LARGE_REPLIES_BYTES_MAX",
       "KEPT_ELEMENTS_BYTES_MAX",
       "WAIT_SWITCH_GRACE_MS",
     ],

@@ -8,14 +8,17 @@
 import type { CommandName } from "../../base/identity/command-name.ts";
 import { RECEIPT_STAMP_AHEAD_MS_MAX } from "../../base/limits.ts";
 import type { Reply } from "../../base/reply.ts";
+import type { KeySlot } from "../../base/slots/key-slots.ts";
 import { STAMP_IN_FUTURE } from "../error-replies.ts";
 import { FEATURES } from "../feature-level.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { OperationOf } from "../operation.ts";
+import type { KeyMarks } from "./key-marks.ts";
+import { slotsOfMarks, someSlot } from "./key-marks.ts";
 import type { CommandId, Receipt } from "./receipt.ts";
 import { firstAfter } from "./receipt-table.ts";
 
-const FENCE = "fence";
+export const FENCE = "fence";
 
 /** The reply of a fence's receipt. `version` is that of the missing keys of `db`. */
 type Terms = readonly [db: number, version: string, refusedFrom: number, refusedThrough: number];
@@ -40,14 +43,23 @@ export function staysRefused(
   { level, ownership }: Keyspace,
   known: readonly Receipt[],
   { offset, isResent }: CommandName,
+  marks: KeyMarks,
 ): boolean {
   if (level < FEATURES.releaseOrder || (known.at(-1)?.offset ?? 0) <= offset) return false;
   // The only group gets a connection's writes in order, so one that a later write has passed was refused.
   if (isResent && !ownership.hasMoved && ownership.facts.groups === 1) return true;
+  // So does the owner of a slot.
+  if (isResent && hasLaterInSlots(known, offset, marks)) return true;
   return fencesBehind(known, offset).some(({ reply }) => {
     const [, , refusedFrom, refusedThrough] = reply as Terms;
     return refusedFrom <= offset && offset <= refusedThrough;
   });
+}
+
+function hasLaterInSlots(known: readonly Receipt[], offset: number, marks: KeyMarks): boolean {
+  const slots = slotsOfMarks(marks);
+  const isOwn = (slot: KeySlot): boolean => slots.has(slot);
+  return known.slice(firstAfter(known, offset)).some((later) => someSlot(later.marks, isOwn));
 }
 
 /** Returns a test of whether a key may have changed since a fence behind the read, or null without such a fence. */

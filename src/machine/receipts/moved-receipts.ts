@@ -7,27 +7,29 @@
  * A packet is JSON that every later release must be able to read.
  */
 import type { Millis } from "../../base/ids.ts";
+import { RECEIPTS_MOVED_BYTES_MAX } from "../../base/limits.ts";
 import type { KeySlots } from "../../base/slots/key-slots.ts";
 import type { Reply } from "../../base/reply.ts";
 import { FEATURES } from "../feature-level.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import type { MovedReceipt, MovedReceipts } from "../moves/packet.ts";
 import { decodeError } from "../replies/result-encoding.ts";
+import { FENCE } from "./fences.ts";
 import { someSlot } from "./key-marks.ts";
 import type { ReceiptContents } from "./receipt.ts";
-import { hasWaiter, holdsElement } from "./receipt.ts";
+import { hasWaiter, holdsElement, largeReplyBytes } from "./receipt.ts";
 import { firstAfter } from "./receipt-table.ts";
 import type { Copy } from "./wait-record.ts";
 
 /**
- * Returns the newest receipts of `slots` that fit in `bytesMax`, with horizons that cover all others. Returns undefined
+ * Returns the newest receipts of `slots` that fit in `roomBytes`, with horizons that cover all others. Returns undefined
  * if there is nothing to move. The receipts of waiters and of undelivered elements always move, so the caller must
  * leave room for them: see {@link movedReceiptBytes} and {@link packetBytesOf}.
  */
 export function exportReceipts(
   { receipts: table, level }: Keyspace,
   slots: KeySlots,
-  bytesMax: number,
+  roomBytes: number,
 ): MovedReceipts | undefined {
   const all: ReceiptContents[] = [];
   const isMoving = (slot: number): boolean => slots.has(slot);
@@ -42,17 +44,30 @@ export function exportReceipts(
     if (isMoving(receipt.wait.slot)) table.put(withoutWait);
     else all[at] = withoutWait;
   }
-  const mustMove = (receipt: ReceiptContents): boolean =>
-    hasWaiter(receipt) || (level >= FEATURES.keptElements && holdsElement(receipt));
+  const isKept = (receipt: ReceiptContents): boolean =>
+    level >= FEATURES.keptElements && holdsElement(receipt);
+  const mustMove = (receipt: ReceiptContents): boolean => hasWaiter(receipt) || isKept(receipt);
   const found = all.filter((receipt) => !mustMove(receipt));
   const receipts = all.filter(mustMove).map(toMoved);
-  let bytes = receipts.reduce((sum, moved) => sum + JSON.stringify(moved).length + 1, 0);
+  const keptBytes = all.filter(isKept).reduce((sum, receipt) => sum + packetBytesOf(receipt), 0);
+  // Elements and large replies displace no receipts, because a higher horizon would reject other commands.
+  const bytesMax = Math.min(roomBytes, RECEIPTS_MOVED_BYTES_MAX + keptBytes);
+  let bytes = receipts.reduce((sum, moved) => sum + jsonBytes(moved), 0);
+  const large = new Map<number, ReceiptContents>();
   for (let newest = found.at(-1); newest !== undefined; newest = found.at(-1)) {
-    const moved = toMoved(newest);
-    bytes += JSON.stringify(moved).length + 1;
+    const isLarge = largeReplyBytes(newest) > 0;
+    const moved = toMoved(isLarge ? { ...newest, reply: undefined } : newest);
+    bytes += jsonBytes(moved);
     if (bytes > bytesMax) break;
+    if (isLarge) large.set(receipts.length, newest);
     receipts.push(moved);
     found.pop();
+  }
+  for (const [at, receipt] of large) {
+    const moved = toMoved(receipt);
+    bytes += jsonBytes(moved);
+    if (bytes > roomBytes) break;
+    receipts[at] = moved;
   }
   const horizons = table.horizons.of(slots);
   const users = new Map(horizons.users);
@@ -67,7 +82,11 @@ export function movedReceiptBytes({ receipts }: Keyspace, waiter: Copy): number 
 }
 
 export function packetBytesOf(receipt: ReceiptContents): number {
-  return JSON.stringify(toMoved(receipt)).length + 1;
+  return jsonBytes(toMoved(receipt));
+}
+
+function jsonBytes(moved: MovedReceipt): number {
+  return JSON.stringify(moved).length + 1;
 }
 
 /** `shiftMs` converts the source's group time to that of this group. */
@@ -85,8 +104,11 @@ export function importReceipts(keyspace: Keyspace, moved: MovedReceipts, shiftMs
     const known = table.ofStream(receipt);
     const parts = known.slice(firstAfter(known, offset - 1), firstAfter(known, offset));
     // The slots may have been here before.
-    if (parts.some((part) => part.marks === marks)) continue;
-    table.add(receipt);
+    const same = parts.find((part) => part.marks === marks);
+    if (same === undefined) table.add(receipt);
+    // Each packet has a shift of its own, and the keys of this one must not appear older than the fence [S12].
+    else if (same.kinds === FENCE && receipt.ranMs < same.ranMs)
+      table.replace(same, { ...same, ranMs: receipt.ranMs });
   }
   table.limit(limits.entryBytesMax);
 }

@@ -1,13 +1,15 @@
 /**
  * Stores the receipts of one group. A receipt ends when its stream releases it, when it expires, or when the memory for
  * receipts is full. The last two raise the horizon of its user [S1]. A receipt with an undelivered element is never
- * evicted, and has a limit of its own (`kept-elements.ts`).
+ * evicted, and has a limit of its own (`kept-elements.ts`). So have the large replies of other writes, which are dropped
+ * without their receipts.
  */
 import type { CommandName } from "../../base/identity/command-name.ts";
 import type { Millis, WallMillis } from "../../base/ids.ts";
 import {
   EXPIRED_PER_ENTRY_MAX,
   RECEIPT_KEPT_MS,
+  RECEIPT_LARGE_REPLIES_BYTES_MAX,
   RECEIPTS_BYTES_MAX,
   RECEIPTS_MEMORY_SHARE,
 } from "../../base/limits.ts";
@@ -27,6 +29,7 @@ import {
   hasWaiter,
   holdsElement,
   isWaitReceipt,
+  largeReplyBytes,
   markOfReceipt,
   receiptBytes,
   storableWaitReply,
@@ -69,6 +72,9 @@ export class ReceiptTable {
   readonly #users = new Map<string, UserReceipts>();
   /** The receipts of named waits, by the ID of their origin and by that of their claimant. */
   readonly #byCopy = new Map<string, WaitReceipt>();
+  /** The receipts with a large reply, in the order of their rows. */
+  readonly #large = new Set<Receipt>();
+  #largeBytes = 0;
   #bytes = 0;
   #elementBytes = 0;
   /** The next checkpoint writes the receipts with a higher row ID. */
@@ -129,13 +135,23 @@ export class ReceiptTable {
 
   /** Like {@link add}, but replaces the receipts that have the same name. */
   put(contents: ReceiptContents): void {
-    for (let old = this.find(contents); old !== undefined; old = this.find(contents)) {
-      const owner = this.#users.get(old.user) as UserReceipts;
-      owner.streams.get(old.stream)?.splice(firstAfter(this.ofStream(old), old.offset - 1), 1);
-      this.#remove(owner, old);
-      if (this.ofStream(old).length === 0) this.#removeStream(owner, old);
-    }
+    for (let old = this.find(contents); old !== undefined; old = this.find(contents))
+      this.#takeOut(old);
     this.add(contents);
+  }
+
+  /** Replaces one receipt, and keeps any others that have its name. */
+  replace(old: Receipt, contents: ReceiptContents): void {
+    this.#takeOut(old);
+    this.add(contents);
+  }
+
+  #takeOut(receipt: Receipt): void {
+    const owner = this.#users.get(receipt.user) as UserReceipts;
+    const receipts = owner.streams.get(receipt.stream) as Receipt[];
+    receipts.splice(receipts.indexOf(receipt, firstAfter(receipts, receipt.offset - 1)), 1);
+    this.#remove(owner, receipt);
+    if (receipts.length === 0) this.#removeStream(owner, receipt);
   }
 
   /** Stores the result of a waiter, if it has a name. Returns the copy whose node must be notified. */
@@ -199,6 +215,7 @@ export class ReceiptTable {
 
   /** Drops the oldest receipts of the users that have the most, so that no user can displace a smaller one's [S6]. */
   limit(groupBytesMax: number): void {
+    if (this.#largeBytes > 0) this.#limitLargeReplies(groupBytesMax);
     const bytesMax = Math.min(groupBytesMax * RECEIPTS_MEMORY_SHARE, RECEIPTS_BYTES_MAX);
     const keepsElements = this.#host.level >= FEATURES.keptElements;
     if (this.#bytes - (keepsElements ? this.#elementBytes : 0) <= bytesMax) return;
@@ -220,6 +237,23 @@ export class ReceiptTable {
       return true;
     });
     this.#forget(dropped);
+  }
+
+  /** The receipts stay, because a higher horizon would reject the user's other commands. */
+  #limitLargeReplies(groupBytesMax: number): void {
+    const groupShare = groupBytesMax * RECEIPTS_MEMORY_SHARE;
+    const bytesMax = Math.min(groupShare, RECEIPT_LARGE_REPLIES_BYTES_MAX);
+    if (this.#largeBytes <= bytesMax) return;
+    const sizes = new Map<string, number>();
+    for (const { user, largeBytes } of this.#large)
+      sizes.set(user, (sizes.get(user) ?? 0) + largeBytes);
+    const share = largestShare([...sizes.values()], bytesMax * KEPT_WHEN_FULL);
+    for (const receipt of this.#large) {
+      const bytes = sizes.get(receipt.user) ?? 0;
+      if (bytes <= share) continue;
+      sizes.set(receipt.user, bytes - receipt.largeBytes);
+      this.replace(receipt, { ...receipt, reply: undefined });
+    }
   }
 
   /** Marks every row as changed. */
@@ -258,7 +292,8 @@ export class ReceiptTable {
 
   #insert(row: number, contents: ReceiptContents): Receipt {
     const { user, stream, offset, stamp, kinds, marks, ranMs, reply, wait } = contents;
-    const bytes = receiptBytes(contents);
+    const largeBytes = largeReplyBytes(contents);
+    const bytes = receiptBytes(largeBytes === 0 ? contents : { ...contents, reply: undefined });
     const isStored = false;
     const receipt = {
       row,
@@ -272,6 +307,7 @@ export class ReceiptTable {
       reply,
       wait,
       bytes,
+      largeBytes,
       isStored,
     };
     let owner = this.#users.get(user);
@@ -286,6 +322,8 @@ export class ReceiptTable {
       this.#byCopy.set(idOfCopy(receipt.wait.claimant), receipt);
       this.#countElement(owner, receipt, 1);
     }
+    if (largeBytes > 0) this.#large.add(receipt);
+    this.#largeBytes += largeBytes;
     if (stamp > this.#highestStampMs) this.#highestStampMs = stamp;
     owner.bytes += bytes;
     this.#bytes += bytes;
@@ -317,6 +355,8 @@ export class ReceiptTable {
       this.#byCopy.delete(idOfCopy(receipt.wait.claimant));
       this.#countElement(owner, receipt, -1);
     }
+    if (receipt.largeBytes > 0) this.#large.delete(receipt);
+    this.#largeBytes -= receipt.largeBytes;
     owner.bytes -= receipt.bytes;
     this.#bytes -= receipt.bytes;
     if (receipt.row > this.#cleanThrough) this.#dirtySize -= 1;

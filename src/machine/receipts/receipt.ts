@@ -2,6 +2,7 @@
 import type { CommandName } from "../../base/identity/command-name.ts";
 import type { Millis } from "../../base/ids.ts";
 import {
+  RECEIPT_LARGE_REPLIES_BYTES_MAX,
   RECEIPT_OVERHEAD_BYTES,
   RECEIPT_REPLY_BYTES_MAX,
   RECEIPT_WAIT_REPLY_BYTES_MAX,
@@ -60,6 +61,8 @@ export interface Receipt extends ReceiptContents {
   readonly row: number;
   /** The memory that the receipt counts against the limit. */
   readonly bytes: number;
+  /** See {@link largeReplyBytes}. It is not a part of {@link bytes}. */
+  readonly largeBytes: number;
   /** True once a checkpoint contains the row. */
   isStored: boolean;
 }
@@ -108,9 +111,17 @@ export function toReceiptRow(receipt: Receipt): ReceiptRow {
     : WAIT_RECEIPT_ROW(COPY, Object.assign(fields, { wait }));
 }
 
-/** Returns the reply, or undefined if it is too large for a receipt. */
-export function storableReply(reply: Reply): Reply | undefined {
-  return replyBytes(reply, RECEIPT_REPLY_BYTES_MAX) <= RECEIPT_REPLY_BYTES_MAX ? reply : undefined;
+/** Returns the reply, or undefined if it is too large for a receipt. The length of an error may differ between releases. */
+export function storableReply(reply: Reply, level: number): Reply | undefined {
+  const mayBeLarge = level >= FEATURES.keptElements && !isError(reply);
+  const bytesMax = mayBeLarge ? RECEIPT_LARGE_REPLIES_BYTES_MAX / 2 : RECEIPT_REPLY_BYTES_MAX;
+  return replyBytes(reply, bytesMax) <= bytesMax ? reply : undefined;
+}
+
+/** Returns the size of a write's reply if it counts against the limit for large ones, and otherwise 0. */
+export function largeReplyBytes({ reply = null, wait }: ReceiptContents): number {
+  const bytes = wait === undefined ? replyBytes(reply, Infinity) : 0;
+  return bytes > RECEIPT_REPLY_BYTES_MAX ? bytes : 0;
 }
 
 /** A popped element exists nowhere else, so it is stored whatever its size. */

@@ -76,4 +76,27 @@ suite("machine/fences", (test) => {
 
     assert.equal(replies, [OK, AFTER_RELEASE]);
   });
+
+  test("a key that was written after a fence stays newer than it, although an earlier packet was slower", () => {
+    const [from, to] = [new Group(0), new Group(1)];
+    fence(from, 11);
+    from.pass(5).apply(set("data", "new"));
+    from.leave(to, slotOf("other"));
+    to.pass(50).enter(from);
+    from.pass(50).end("forget");
+    from.move(to, slotOf("data"));
+
+    assert.is(reread(to, 10, "data"), AFTER_RELEASE);
+  });
+
+  test("with several groups, a resent write stays refused if a later one has run in its slot", () => {
+    const replies = ["{data}lock", "lock"].map((lock) => {
+      const rig = new Group(0);
+      rig.move(new Group(1), slotOf("elsewhere"));
+      applyNamed(rig, nameOf(20, STAMP), { kind: "delete", db: 0, keys: [lock] });
+      return resend(rig, 10);
+    });
+
+    assert.equal(replies, [AFTER_RELEASE, OK]);
+  });
 });

@@ -2,7 +2,7 @@
 import * as assert from "uvu/assert";
 import { DATABASES, ELEMENT_ANSWER_KEPT_MS } from "../../../src/base/limits.ts";
 import type { Reply } from "../../../src/base/reply.ts";
-import { keySlot, KeySlots } from "../../../src/base/slots/key-slots.ts";
+import { keySlot, KeySlots, namespaceOf } from "../../../src/base/slots/key-slots.ts";
 import { KeptElements } from "../../../src/machine/locks/pops/kept-elements.ts";
 import type { PopCommand } from "../../../src/machine/locks/pops/pop-command.ts";
 import { isTenantDatabase } from "../../../src/machine/namespace.ts";
@@ -11,7 +11,7 @@ import { suite } from "../../support/suite.ts";
 import { stateOf } from "../locks/lock-rig.ts";
 import { Disk, increment } from "../machine-fixture.ts";
 import { Group } from "../moves/move-rig.ts";
-import { applyNamed, nameOf, streamId } from "./named.ts";
+import { applyNamed, nameOf, resent, streamId } from "./named.ts";
 import { LONG_MS, NamedWait } from "./named-wait.ts";
 
 const LARGE = "x".repeat(100_000);
@@ -124,6 +124,17 @@ suite("machine/kept elements", (test) => {
     assert.equal([kept.hasRoom(other, "small"), kept.hasRoom(other, "large")], [true, true]);
   });
 
+  test("the pops of a tenant wake when other tenants make room in the group", () => {
+    const kept = new KeptElements({ limits: { entryBytesMax: SMALL_GROUP.stateBytesMax } });
+    const databases = Array.from({ length: 500 }, (_, db) => DATABASES + db);
+    const [waiting = 0, other = 0] = databases.filter(isTenantDatabase);
+    for (const db of [waiting, other, other]) kept.add(db, LARGE);
+    assert.not(kept.hasRoom(waiting, "large"));
+
+    kept.remove(other, LARGE);
+    assert.ok(kept.takeFreed()?.has(namespaceOf(waiting)));
+  });
+
   test("neither a full group nor a flood of receipts evicts an element", () => {
     const rig = new Group(0, SMALL_GROUP);
     const named = NamedWait.pop("a", ["jobs"]);
@@ -165,6 +176,19 @@ suite("machine/kept elements", (test) => {
 
     assert.ok(from.move(to) > 1);
     for (const { key, wait } of waits) assert.equal(wait.send(to, 2), [key, [element]]);
+  });
+
+  test("elements displace no receipts from a packet", () => {
+    const [from, to] = [new Group(0), new Group(1)];
+    const name = nameOf(10, from.wallMs);
+    applyNamed(from, name, increment("{jobs}count", 1));
+    for (const stream of "abc") {
+      run(from, "rpush", "jobs", "x".repeat(1_000_000));
+      NamedWait.pop(stream, ["jobs"]).send(from, 1);
+    }
+    from.move(to, slotOf("jobs"));
+
+    assert.is(applyNamed(to, resent(name), increment("{jobs}count", 1)), 1);
   });
 
   test("a slot whose elements do not fit in a packet stays until they are delivered", () => {

@@ -11,6 +11,7 @@ import {
 import type { Reply } from "../../../src/base/reply.ts";
 import { errorReply, NIL_ARRAY, OK } from "../../../src/base/reply.ts";
 import * as errors from "../../../src/machine/error-replies.ts";
+import { FEATURES } from "../../../src/machine/feature-level.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import { isMoved } from "../../../src/machine/replies/results.ts";
 import type { ScriptEngine } from "../../../src/machine/script/port.ts";
@@ -96,8 +97,8 @@ suite("machine/receipts", (test) => {
     assert.is(rig.read(get("n")), null);
   });
 
-  test("a large reply is not stored, and its write still runs once", () => {
-    const rig = new Rig();
+  test("a large reply is not stored below its feature level, and its write still runs once", () => {
+    const rig = new Rig({ level: FEATURES.keptElements - 1 });
     const large = "x".repeat(RECEIPT_REPLY_BYTES_MAX);
     const swap = set("n", "new", { answer: "old" });
     rig.apply(set("n", large));
@@ -195,9 +196,8 @@ suite("machine/receipts", (test) => {
     assert.is(rig.read(get("{a}1")), "second");
   });
 
-  test("with several groups, a later write to another key of the same slot does not stop a write", () => {
-    const rig = new Group(0);
-    rig.move(new Group(1), KeySlots.of([keySlot(0, "elsewhere")]));
+  test("below the order of releases, a later write to another key of the same slot does not stop a write", () => {
+    const rig = new Rig({ level: FEATURES.releaseOrder - 1 });
     applyNamed(rig, nameOf(20, NOW), set("{a}1", "second"));
 
     assert.equal(applyNamed(rig, resent(FIRST), set("{a}2", "first")), OK);

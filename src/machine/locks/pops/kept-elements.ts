@@ -40,13 +40,17 @@ export class KeptElements {
     this.#host = host;
   }
 
+  get #totalMax(): number {
+    const share = this.#host.limits.entryBytesMax * RECEIPTS_MEMORY_SHARE;
+    return Math.min(share, KEPT_ELEMENTS_BYTES_MAX);
+  }
+
   /** The last reply that is admitted may exceed the limit, so an element of any size can be popped. */
   hasRoom(db: number, size: SizeClass): boolean {
     const { total, byNamespace } = this.#usage[size];
     const bytes = byNamespace.get(namespaceOf(db)) ?? 0;
     if (bytes < KEPT_ELEMENTS_BYTES_LEAST) return true;
-    const share = this.#host.limits.entryBytesMax * RECEIPTS_MEMORY_SHARE;
-    const totalMax = Math.min(share, KEPT_ELEMENTS_BYTES_MAX);
+    const totalMax = this.#totalMax;
     return total < totalMax && bytes < totalMax * KEPT_ELEMENTS_TENANT_SHARE;
   }
 
@@ -57,8 +61,12 @@ export class KeptElements {
   remove(db: number, reply: Reply): void {
     const size = sizeClassOf(reply);
     const hadRoom = this.hasRoom(db, size);
+    const usage = this.#usage[size];
+    const wasFull = usage.total >= this.#totalMax;
     const [before, after] = this.#count(db, reply, -1);
-    // The namespace may have got room earlier, from another one or from a higher memory limit, which wakes no pop.
+    if (wasFull && usage.total < this.#totalMax)
+      for (const namespace of usage.byNamespace.keys()) (this.#freed ??= new Set()).add(namespace);
+    // The namespace may have got room earlier from a higher memory limit, which wakes no pop.
     const isNowLeast = before >= KEPT_ELEMENTS_BYTES_LEAST && after < KEPT_ELEMENTS_BYTES_LEAST;
     if (!hadRoom || isNowLeast) (this.#freed ??= new Set()).add(namespaceOf(db));
   }
