@@ -76,6 +76,7 @@ export interface LaneReleases {
   };
   admit(request: RoutedRequest): boolean;
   isBlocked(request: RoutedRequest): boolean;
+  holdIfBlocked(request: RoutedRequest): boolean;
   refused(request: RoutedRequest): void;
   answered(request: RoutedRequest): void;
 }

@@ -2,7 +2,7 @@
  * Keeps the commands of one connection in front of its releases [S12].
  *
  * - One group runs a connection's commands in order. With several, a possible release is *held* until the earlier commands
- *   of a lower rank are answered (`release-rank.ts`). Later commands for other slots pass it.
+ *   of a lower rank are answered (`release-rank.ts`). Later commands for its slots are held behind it, and the others pass.
  * - A read or a refused write has no receipt, so it could run again after the release: if an agent resends it, or if its
  *   leader fails. Its group gets a fence before the release (`connection-fences.ts`).
  */
@@ -11,24 +11,27 @@ import { databaseOf } from "../machine/operations/table.ts";
 import { ConnectionFences, hasSeveralGroups } from "./connection-fences.ts";
 import type { LaneReleases, RoutedRequest } from "./lane.ts";
 import type { NodeContext } from "./node-context.ts";
+import type { Rank } from "./release-rank.ts";
 import { RANK } from "./release-rank.ts";
 
 /** Stands for several slots, or for unknown ones. */
 const ANY_SLOT = -1;
 
 export class ReleaseOrder implements LaneReleases {
-  /** The possible releases that wait, oldest first. */
+  /** The requests that wait, oldest first. */
   readonly held: RoutedRequest[] = [];
   readonly fences: ConnectionFences;
   readonly #context: NodeContext;
   readonly #proceed: (request: RoutedRequest) => void;
   /** For each rank below that of a release, the requests without a reply, oldest first. One group needs only its reads. */
-  readonly #open = [new Set<RoutedRequest>(), new Set<RoutedRequest>(), new Set<RoutedRequest>()];
+  readonly #open = Array.from({ length: RANK.release }, () => new Set<RoutedRequest>());
   #openCount = 0;
   /** The only slot of all such requests since there was none. */
   #commonSlot: KeySlot = ANY_SLOT;
   /** The held requests for each slot, oldest first. */
   readonly #heldSlots = new Map<KeySlot, RoutedRequest[]>();
+  /** The same for each rank. Only the first of each can be next, so a reply does not cost a pass over all of them. */
+  readonly #heldRanks = new Map<Rank, RoutedRequest[]>();
   /** The latest read without a name, unless a fence is behind it. */
   #unfencedRead: RoutedRequest | null = null;
 
@@ -93,6 +96,13 @@ export class ReleaseOrder implements LaneReleases {
     );
   }
 
+  /** Holds a request that {@link isBlocked}, and returns true then. If it were parked, no later renewal could pass it. */
+  holdIfBlocked(request: RoutedRequest): boolean {
+    const isBlocked = this.isBlocked(request);
+    if (isBlocked) this.#hold(request);
+    return isBlocked;
+  }
+
   #track(request: RoutedRequest, isSeveral: boolean): void {
     const open = this.#open[request.rank];
     if (open === undefined) return;
@@ -105,6 +115,7 @@ export class ReleaseOrder implements LaneReleases {
 
   #mustWait(release: RoutedRequest): boolean {
     const { number, rank } = release;
+    if (rank <= RANK.data) return false;
     if (this.fences.firstWaiting <= number) return true;
     // The lane keeps the commands of one slot in order.
     if (this.#commonSlot !== ANY_SLOT && this.#commonSlot === soleSlotOf(release)) return false;
@@ -113,35 +124,41 @@ export class ReleaseOrder implements LaneReleases {
 
   #hold(request: RoutedRequest): void {
     this.held.push(request);
-    for (const slot of slotsOf(request)) {
-      const others = this.#heldSlots.get(slot);
-      if (others === undefined) this.#heldSlots.set(slot, [request]);
-      else others.push(request);
-    }
+    enlist(this.#heldRanks, request.rank, request);
+    for (const slot of slotsOf(request)) enlist(this.#heldSlots, slot, request);
   }
 
   #releaseHeld(): void {
-    if (this.held.length === 0) return;
-    // Nothing behind the oldest open request of the lowest rank can go.
-    const end = firstNumberOf(this.#open[RANK.data]);
-    const ready: RoutedRequest[] = [];
-    for (const request of this.held) {
-      if (request.number > end) break;
-      if (!this.#mustWait(request)) ready.push(request);
-    }
-    // Each stays in the list until its turn, so that nothing passes it meanwhile.
-    for (const request of ready) {
-      const at = this.held.indexOf(request);
-      if (at < 0) continue;
-      this.held.splice(at, 1);
-      for (const slot of slotsOf(request)) {
-        const others = this.#heldSlots.get(slot) ?? [];
-        others.splice(others.indexOf(request), 1);
-        if (others.length === 0) this.#heldSlots.delete(slot);
-      }
+    for (let request = this.#nextReady(); request !== null; request = this.#nextReady()) {
+      this.held.splice(this.held.indexOf(request), 1);
+      delist(this.#heldRanks, request.rank, request);
+      for (const slot of slotsOf(request)) delist(this.#heldSlots, slot, request);
       this.#proceed(request);
     }
   }
+
+  /** Returns the oldest held request that can go. */
+  #nextReady(): RoutedRequest | null {
+    if (this.held.length === 0) return null;
+    let next: RoutedRequest | null = null;
+    for (const [first] of this.#heldRanks.values()) {
+      if (first === undefined || first.number > (next?.number ?? Infinity)) continue;
+      if (!this.#mustWait(first) && !this.isBlocked(first)) next = first;
+    }
+    return next;
+  }
+}
+
+function enlist<Key>(lists: Map<Key, RoutedRequest[]>, key: Key, request: RoutedRequest): void {
+  const list = lists.get(key);
+  if (list === undefined) lists.set(key, [request]);
+  else list.push(request);
+}
+
+function delist<Key>(lists: Map<Key, RoutedRequest[]>, key: Key, request: RoutedRequest): void {
+  const list = lists.get(key) ?? [];
+  list.splice(list.indexOf(request), 1);
+  if (list.length === 0) lists.delete(key);
 }
 
 /** The result does not change while the request is held. */

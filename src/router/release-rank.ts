@@ -10,24 +10,46 @@ export const RANK = {
   holding: -1,
   data: 0,
   script: 1,
+  /** Deletes a key. */
   deletion: 2,
-  release: 3,
+  /** Removes a member, as libraries do to end a hold in a hash or set. */
+  removal: 3,
+  /** An unknown script that checks a value and deletes, as the release scripts of libraries do. */
+  checkedDeletion: 4,
+  release: 5,
 } as const;
 
 export type Rank = (typeof RANK)[keyof typeof RANK];
 
-/** The commands with which libraries remove a holder from a hash or sorted set. */
-const DELETIONS = /^(?:hdel|hgetdel|zrem)$/i;
+const DELETION = /^(?:del|unlink|delex|getdel)$/i;
+const REMOVAL = /^(?:hdel|hgetdel|srem|zrem)$/i;
+const OWNER_CHECK = /^(?:get|hget|hexists|sismember|zscore)$/i;
+const TTL_UPKEEP = /^(?:exists|type|p?ttl|p?expire)$/i;
+
+/** A call in a script's text. The group is missing if the text does not show the command. */
+const CALL = /\.p?call\b(?:\s*\(\s*["']([\w.]+)["'])?/g;
+
+/** An unknown script is judged by the commands that its text names. */
+export function rankOfScript({ purpose, upkeep, body }: ScriptFacts): Rank {
+  if (purpose !== null) return purpose === "release" ? RANK.release : RANK.holding;
+  const calls = [...body.matchAll(CALL)].map(([, name = ""]) => name);
+  const isCheck = (name: string): boolean => OWNER_CHECK.test(name);
+  const deletes = calls.some((name) => DELETION.test(name) || REMOVAL.test(name));
+  if (deletes && calls.some(isCheck)) return RANK.checkedDeletion;
+  if (deletes) return calls.every((name) => REMOVAL.test(name)) ? RANK.removal : RANK.script;
+  if (upkeep !== null) return RANK.holding;
+  // A renewal must not wait for another group, which may have no leader.
+  const mayRenew =
+    calls.some(isCheck) && calls.every((name) => isCheck(name) || TTL_UPKEEP.test(name));
+  return mayRenew ? RANK.data : RANK.script;
+}
 
 export function rankOfWrite(
   operation: Operation,
-  scripts: { purposeOf(script: EvalOperation): ScriptFacts["purpose"] },
+  scripts: { rankOf(script: EvalOperation): Rank },
 ): Rank {
   const { kind } = operation;
-  if (kind === "eval") {
-    const purpose = scripts.purposeOf(operation);
-    return purpose === null ? RANK.script : purpose === "release" ? RANK.release : RANK.holding;
-  }
+  if (kind === "eval") return scripts.rankOf(operation);
   if (kind === "set") {
     const { when, value, compare, expireMode } = operation;
     if (when === "ifeq") return value === compare ? RANK.holding : RANK.deletion;
@@ -39,7 +61,6 @@ export function rankOfWrite(
   if (kind === "delex") return operation.when === "ifeq" ? RANK.release : RANK.deletion;
   if (kind === "delete" || kind === "getdel") return RANK.deletion;
   if (kind === "expire") return operation.expireMs > 0 ? RANK.data : RANK.deletion;
-  if (kind === "command")
-    return DELETIONS.test(operation.args[0] ?? "") ? RANK.deletion : RANK.data;
+  if (kind === "command") return REMOVAL.test(operation.args[0] ?? "") ? RANK.removal : RANK.data;
   return kind.startsWith("lock-") ? RANK.holding : RANK.data;
 }

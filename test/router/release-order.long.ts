@@ -1,7 +1,7 @@
 /** What the order of releases [S12] costs a connection. `sim/release-order.long.ts` checks the order itself. */
 import * as assert from "uvu/assert";
 import { isFailure } from "../sim/agents/ledger.ts";
-import { Stage } from "../sim/schedules/stage.ts";
+import { Stage, TAG } from "../sim/schedules/stage.ts";
 import { suite } from "../support/suite.ts";
 
 const CALLERS = Array.from({ length: 100 }, (_, caller) => caller);
@@ -54,4 +54,30 @@ suite("router/release order", (test) => {
       });
     }
   }
+
+  test("a renewal passes a held release, and the commands that wait behind that release", () => {
+    const stage = new Stage(2);
+    const { fleet } = stage;
+    const [lock, other] = ["b", "c", "d", "e", "f"]
+      .map((tag) => `{${tag}}`)
+      .filter((key) => fleet.core(1).routes.groupOf(0, key) !== stage.group);
+    const connection = fleet.connect(stage.node("follower").id);
+    const take = `SET ${lock} me NX PX 60000`;
+    fleet.call(connection, take, `LOCK.ACQUIRE ${other} me 60000`);
+    const kinds: string[] = [];
+    stage.onEntry = ({ operations }, phase) => {
+      if (phase === "committed") kinds.push(...operations.map(({ kind }) => kind));
+    };
+
+    fleet.inject("freeze", stage.node("leader").id, 300);
+    const uses = [`INCR ${TAG}`, `DELEX ${lock} IFEQ me`, take, `LOCK.RENEW ${other} me 60000`];
+    const replies = fleet.call(connection, ...uses);
+
+    assert.equal(replies.slice(0, 3), [1, 1, "OK"]);
+    const order = ["lock-renew", "increment", "delex", "set"];
+    assert.equal(
+      kinds.filter((kind) => order.includes(kind)),
+      order,
+    );
+  });
 });
