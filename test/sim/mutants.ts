@@ -2031,6 +2031,21 @@ export const MUTANTS: readonly Mutant[] = [
     flags: RESENDS,
   },
   {
+    title: "a resent read ignores the fence behind it [S12]",
+    file: "machine/receipts/fences.ts",
+    find: "if (fences.length === 0) return null;",
+    replace: "return null;",
+    flags: [...RESENDS, "--groups=1"],
+    known: "mutant-4",
+  },
+  {
+    title: "a release passes a command for another group [S12]",
+    file: "router/release-order.ts",
+    find: "const isHeld = mayRelease && isSeveral && this.#mustWait(request);",
+    replace: "const isHeld = false;",
+    scenario: { file: "router/release-order.long.ts", title: "a renewal passes a held release" },
+  },
+  {
     title: "a node withdraws a named grant that another node has delivered",
     file: "router/group-request.ts",
     find: "if (this.name === null) this.sendWithdrawal();",

@@ -12,6 +12,7 @@ import type { SimAgent } from "../agent/sim-fleet.ts";
 import { NODES } from "../agent/sim-fleet.ts";
 import { suite } from "../support/suite.ts";
 import { RELEASE_ORDER } from "./checkers/release-order.ts";
+import { MOVE_SLOT } from "./schedules/faults.ts";
 import { PipelinedReleases, REFUSED } from "./schedules/pipelined-releases.ts";
 import type { Role } from "./schedules/stage.ts";
 import { Stage, TAG } from "./schedules/stage.ts";
@@ -33,8 +34,25 @@ function cut({ fleet: { cluster, events } }: Stage, from: readonly NodeId[], to:
   }
 }
 
+/** Returns once the slot of the data has begun to leave its group. */
+function startMove(stage: Stage): void {
+  const kinds = new Set<string>();
+  stage.onEntry = ({ operations }) => {
+    for (const { kind } of operations) kinds.add(kind);
+  };
+  MOVE_SLOT.begin(stage);
+  for (let ms = 0; !kinds.has("move-step"); ms += 1) {
+    assert.ok(ms < 5_000, "the move starts");
+    stage.fleet.pass(1);
+  }
+}
+
 const FAULTS = {
   "the agent gets no replies": ({ fleet }, { node }) => fleet.inject("lost-output", node, FAULT_MS),
+  "the data moves before the resend": (stage, { node }) => {
+    stage.fleet.inject("lost-output", node, FAULT_MS);
+    MOVE_SLOT.begin(stage);
+  },
   "the node freezes": ({ fleet }, { node }) => fleet.inject("freeze", node, FAULT_MS),
   "the node gets nothing from the leader": (stage, { node, leader }) => cut(stage, [leader], node),
   "the leader hears nobody": (stage, { leader }) => cut(stage, NODES, leader),
@@ -45,6 +63,8 @@ interface Plan {
   readonly role: Role;
   readonly fault: keyof typeof FAULTS;
   readonly refusesWrites?: boolean;
+  /** True if the slot of the data is on its way when the commands arrive. */
+  readonly isMoving?: boolean;
 }
 
 const PLANS = {
@@ -62,6 +82,15 @@ const PLANS = {
     { role: "leader", fault: "the leader hears nobody" },
   ],
 } satisfies Record<string, readonly Plan[]>;
+
+/** The further plans for several groups. */
+const MOVES = {
+  directly: [{ role: "follower", fault: "the node gets nothing from the leader", isMoving: true }],
+  "through an agent": [
+    { role: "follower", fault: "the agent gets no replies", isMoving: true },
+    { role: "follower", fault: "the data moves before the resend", refusesWrites: true },
+  ],
+} satisfies Record<keyof typeof PLANS, readonly Plan[]>;
 
 interface Schedule extends Plan {
   readonly groups: number;
@@ -122,6 +151,7 @@ function runSchedule(schedule: Schedule): number {
     hasSeveralGroups: groups > 1,
     refusesWrites,
   });
+  if (schedule.isMoving === true) startMove(stage);
   try {
     return withMethod([Gates.prototype, "pass"], refusing, () => {
       fleet.events.in(atMs * 1000, () => FAULTS[fault](stage, { node, leader }));
@@ -134,7 +164,7 @@ function runSchedule(schedule: Schedule): number {
 }
 
 function sweep(groups: number, way: Schedule["way"]): number {
-  const plans: readonly Plan[] = PLANS[way];
+  const plans: readonly Plan[] = [...PLANS[way], ...(groups > 1 ? MOVES[way] : [])];
   const schedules = plans.flatMap((plan) => MOMENTS_MS.map((atMs) => ({ ...plan, atMs })));
   return schedules.reduce((failed, one) => failed + runSchedule({ ...one, groups, way }), 0);
 }

@@ -35,6 +35,7 @@ import { AppConnection } from "./connection.ts";
 import type { Place } from "./distances.ts";
 import { addedMs, checkNearest, drawPlace, NEAREST_MS, strayAgent } from "./distances.ts";
 import { FOREIGN_ADDRESS, ForeignCluster } from "./foreign-cluster.ts";
+import { guarding } from "./guarded-data.ts";
 import { isFailure, Ledger } from "./ledger.ts";
 import { LOGIN_DATABASES, LOGIN_WORKLOADS } from "./login-workloads.ts";
 import { inject, SILENT_FAULTS } from "./node-faults.ts";
@@ -556,7 +557,10 @@ export class AgentRun implements AppWorld {
     const hasUnnamed =
       this.#theme === "delays" || (this.#theme === "chaos" && random.split("unnamed").chance(1, 3));
     const hasLogins = this.#theme === "chaos" && random.split("logins").chance(1, 2);
+    // Many runs stay below the feature level, so each of the others that can lose replies must have this team.
+    const hasGuards = this.ordersReleases && (this.#theme === "delays" || this.#theme === "chaos");
     const others = [
+      ...(hasGuards ? [{ database: null, team: [guarding, guarding, guarding, guarding] }] : []),
       ...(hasUnnamed ? UNNAMED_TEAMS : []),
       ...(this.#theme === "delays" ? COMMAND_TEAMS : []),
       ...(hasLogins

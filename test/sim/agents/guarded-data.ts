@@ -43,7 +43,7 @@ export function guarding(app: Application): Workload {
       const [written] = yield [["SET", DATA, owner]];
       if (written === "OK" && isJudged()) sightings.guarded.add(owner);
       // A late write of the previous holder would arrive meanwhile.
-      yield random.pick([1, 20, 300]);
+      yield random.pick([1, 20, 20, 150]);
       const last = `${owner} at last`;
       const release = random.pick<Command>([
         ["LOCK.RELEASE", LOCK, owner],

@@ -5,7 +5,6 @@ import { CALL } from "../script-engine.ts";
 import type { Application, Steps, Workload } from "./application.ts";
 import { expect, LEASE_MARGIN_MS, readAll } from "./checks.ts";
 import type { Command, Result } from "./connection.ts";
-import { guarding } from "./guarded-data.ts";
 import { Counter, isFailure, isUncertain, Subscription } from "./ledger.ts";
 import { consuming, deserting, queueing, watching } from "./wait-workloads.ts";
 
@@ -257,7 +256,6 @@ export const TEAMS: readonly (readonly ((app: Application) => Workload)[])[] = [
   [counting, counting, misdirected],
   [counting, flooding],
   [locking, locking, locking],
-  [guarding, guarding, guarding],
   [inSession, inSession],
   [queueing, queueing, queueing, queueing, watching, deserting],
   [transacting, transacting],

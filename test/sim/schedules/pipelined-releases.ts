@@ -16,10 +16,15 @@ const UNLOCK =
 /** The test lets a node refuse the first copy of a command with this argument. */
 export const REFUSED = "refused";
 
+/** The simulator ignores the comment, and the router ranks the script by it. */
+const CHECKED_DELETION = `${CALL} -- redis.call("get") redis.call("del")`;
+
+/** In the order of "Pipelines" in guarantees.md. */
+const TYPES = ["plain", "own script", "deletion", "checked deletion", "release"] as const;
+
 interface Kind {
   readonly name: string;
-  /** As in "Pipelines" of guarantees.md. */
-  readonly type: "plain" | "own script" | "deletion" | "release";
+  readonly type: (typeof TYPES)[number];
   readonly commands: (key: string, value: string) => readonly Command[];
 }
 
@@ -47,6 +52,7 @@ const EARLIER: readonly Earlier[] = [
     ...{ name: "a writing script", type: "own script", effect: "write" },
     commands: (key, value) => [["EVAL", CALL, "1", key, "set", key, value]],
   },
+  { name: "a DEL of data", type: "deletion", effect: "write", commands: (key) => [["DEL", key]] },
 ];
 
 const RELEASES: readonly Kind[] = [
@@ -58,6 +64,10 @@ const RELEASES: readonly Kind[] = [
   {
     ...{ name: "an own script", type: "own script" },
     commands: (key) => [["EVAL", CALL, "1", key, "del", key]],
+  },
+  {
+    ...{ name: "an unlisted library", type: "checked deletion" },
+    commands: (key) => [["EVAL", CHECKED_DELETION, "1", key, "del", key]],
   },
 ];
 
@@ -94,8 +104,9 @@ export class PipelinedReleases {
     this.#setting = setting;
     for (const earlier of EARLIER) {
       for (const release of RELEASES) {
-        // Allowed by guarantees.md: "Two scripts of your own, or two deletions, are not ordered"
-        if (setting.hasSeveralGroups && earlier.type === release.type) continue;
+        // Allowed by guarantees.md: "a release waits only for the commands in the rows above its own"
+        const isOrdered = TYPES.indexOf(earlier.type) < TYPES.indexOf(release.type);
+        if (setting.hasSeveralGroups && !isOrdered) continue;
         this.#add(earlier, release, true);
         if (earlier.name === "GET" || earlier.name === "SET") this.#add(earlier, release, false);
       }
