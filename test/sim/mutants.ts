@@ -1974,8 +1974,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "receipts stay behind when their slots move [S1]",
     file: "machine/receipts/moved-receipts.ts",
-    find: "if (parts.some((part) => part.marks === marks)) continue;",
-    replace: "continue;",
+    find: "if (same === undefined) table.add(receipt);",
+    replace: "if (same === undefined) continue;",
     flags: [...RESENDS, "--moves"],
   },
   {
