@@ -2,15 +2,8 @@
 import * as assert from "uvu/assert";
 import { suite } from "../support/suite.ts";
 import type { Files } from "./invariants.ts";
-import { definitionsIn, readSources } from "./invariants.ts";
+import { citedIn, definitionsIn, readSources } from "./invariants.ts";
 import { readPages } from "./pages.ts";
-
-/** The labels that a file cites, as `[P1]` or `[P1 P2]`. An array of the file's own constants is no citation. */
-function citedIn(text: string): string[] {
-  return [...text.matchAll(/\[([A-Z]\d+(?: [A-Z]\d+)*)\]/g)]
-    .flatMap(([, labels = ""]) => labels.split(" "))
-    .filter((label) => !text.includes(`const ${label} =`));
-}
 
 /** Returns `path: label` for each citation without a definition. */
 function undefinedCitations(sources: Files, pages: Files): string[] {

@@ -1,4 +1,4 @@
-/** Finds the definitions of invariant labels such as `[P1]`. */
+/** Finds the definitions and citations of invariant labels such as `[P1]`. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -42,6 +42,13 @@ export function readSources(): Files {
     (path) => /^(src|test)\/.*\.ts$/.test(path) && !path.startsWith("test/tidy/invariants"),
   );
   return new Map(paths.map((path) => [path, readFileSync(join(root, path), "utf8")]));
+}
+
+/** The labels that a file cites, as `[P1]` or `[P1 P2]`. An array of the file's own constants is no citation. */
+export function citedIn(text: string): string[] {
+  return [...text.matchAll(/\[([A-Z]\d+(?: [A-Z]\d+)*)\]/g)]
+    .flatMap(([, labels = ""]) => labels.split(" "))
+    .filter((label) => !text.includes(`const ${label} =`));
 }
 
 function matchesIn(files: Files, pattern: RegExp): Definition[] {

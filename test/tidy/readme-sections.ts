@@ -19,6 +19,7 @@ import { describeBounds, describeDefault } from "../../src/config/values.ts";
 import { METRICS } from "../../src/http/metrics.ts";
 import { isRepeatedThroughAgent, kindOf, readResults, type Result } from "../libraries/results.ts";
 import { MEANT_DIFFERENCES } from "../differential/meant-differences.ts";
+import { auditSection } from "./audit.ts";
 import { COMMAND_GROUPS, COMMAND_NOTES, OWN_GROUPS } from "./command-notes.ts";
 import { commandSyntax } from "./command-syntax.ts";
 import { DEPENDENCY_REASONS, DEV_DEPENDENCY_REASONS } from "./dependency-reasons.ts";
@@ -41,6 +42,7 @@ export const SECTIONS: ReadonlyMap<string, () => string> = new Map([
   ["layers-drawing", () => fenced("mermaid", mermaid())],
   ["layers", layerTable],
   ["invariants", invariantTable],
+  ["audit", auditList],
   ["dependencies", dependencyTable],
   ["limits", limitTables],
   ["libraries", () => librarySentence(readResults())],
@@ -97,8 +99,13 @@ export function markdownTable(
   return `${line(head)}|${"---|".repeat(head.length)}\n${rows.map(line).join("")}`;
 }
 
-/** The index reads every source file, so it is made once. */
+/** These sections read every source file, so they are made once. */
 let invariantIndex: string | undefined;
+let auditText: string | undefined;
+
+function auditList(): string {
+  return (auditText ??= auditSection(readSources()));
+}
 
 function invariantTable(): string {
   return (invariantIndex ??= markdownTable(
