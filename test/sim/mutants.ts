@@ -94,6 +94,15 @@ const DELAYS = ["--agents=delays", "--groups=2"] as const;
 /** Runs in which applications use agents. */
 const AGENTS = ["--agents=chaos", "--reads=quorum"] as const;
 
+/** Disables an assertion that would stop a replica first, so that the bug still tests a checker. */
+function unasserted(file: string, condition: string): Edit {
+  return {
+    file: `machine/${file}`,
+    find: `assert(${condition}`,
+    replace: `assert(true || ${condition}`,
+  };
+}
+
 export const MUTANTS: readonly Mutant[] = [
   {
     title: "a late shared request of the client downgrades its lock",
@@ -1247,6 +1256,19 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/locks/grant.ts",
     find: 'return others === 0 && lock.mode === "shared";',
     replace: 'return others <= 1 && lock.mode === "shared";',
+    also: [
+      unasserted("locks/grant.ts", "lock.sharedHolders?.size === 1"),
+      {
+        file: "machine/locks/grant.ts",
+        find: "if (item !== null && (terms.mode",
+        replace: "if (false && (terms.mode",
+      },
+      {
+        file: "machine/locks/holder-table.ts",
+        find: "lock.sharedHolders !== null &&\n",
+        replace: "false &&\n",
+      },
+    ],
     flags: ["--lock-clients=12"],
   },
   {
@@ -1314,6 +1336,10 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/locks/grant.ts",
     find: "lock.used - (own?.permits ?? 0) + permits <= limitOf(lock);",
     replace: "lock.used - permits + permits <= limitOf(lock);",
+    also: [
+      unasserted("locks/acquire.ts", "grant.holder.lock.used <="),
+      unasserted("locks/grant-waiters.ts", "lock.used + waiter.permits <="),
+    ],
     flags: ["--lock-clients=12"],
   },
   {
@@ -1357,6 +1383,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/locks/grant-waiters.ts",
     find: "if ((waiter.belongsTo?.deadlineMs ?? 0) !== 0) return false;",
     replace: "",
+    also: [unasserted("locks/grant-waiters.ts", "(waiter.belongsTo?.deadlineMs ?? 0) === 0")],
     flags: ["--lock-clients=12"],
     known: "a-8",
   },
@@ -1592,6 +1619,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/locks/grant-waiters.ts",
     find: "if (waiter instanceof Place) {",
     replace: 'if (waiter instanceof Place && waiter.polling.phase !== "expected") {',
+    also: [unasserted("locks/grant-waiters.ts", "!(waiter instanceof Place)")],
     flags: POLLING,
   },
   {
@@ -2144,7 +2172,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/receipts/named-waits.ts",
     find: "if (attempt <= found.wait.attempt)",
     replace: "if (false)",
-    known: "mutant-4",
+    known: "mutant-5",
     flags: AGENTS,
   },
   {
@@ -2152,7 +2180,8 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/receipts/named-waits.ts",
     find: " || operation.attempt < found.wait.attempt",
     replace: "",
-    known: "mutant-5",
+    also: [unasserted("receipts/named-waits.ts", "attempt >= receipt.wait.attempt")],
+    known: "mutant-7",
     flags: AGENTS,
   },
   {

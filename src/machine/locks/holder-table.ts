@@ -1,5 +1,5 @@
 /** Manages holder records: their links to locks and sessions, their leases, and the index by request. */
-import { present } from "../../base/assert.ts";
+import { BugError, fail, present } from "../../base/assert.ts";
 import type { Millis, NodeId } from "../../base/ids.ts";
 import {
   LOCK_HOLDER_OVERHEAD_BYTES,
@@ -62,6 +62,14 @@ export class HolderTable {
   /** Creates a holder record. The lock's key must already exist. */
   attach(lock: Lock, terms: Terms, auxiliary = false): Holder {
     const owner = lock.mode === "exclusive" ? "" : terms.owner;
+    if (!auxiliary && lock.exclusiveHolder !== null)
+      fail(new BugError("an exclusive holder is the only holder"));
+    if (
+      !auxiliary &&
+      lock.sharedHolders !== null &&
+      (lock.mode === "exclusive" || lock.sharedHolders.has(owner))
+    )
+      fail(new BugError("only a new shared holder joins the shared holders"));
     const holder = new Holder(this.#ledger.nextRowId(), lock, owner, terms);
     holder.auxiliary = auxiliary;
     this.link(holder);

@@ -4,7 +4,7 @@
  * A record is *active* while its acquisition holds or waits for the lock. Afterwards it is dropped, unless a number was
  * skipped: that request may still arrive, so the record stays as a *tombstone* until its deadline.
  */
-import { present } from "../../base/assert.ts";
+import { assert, present } from "../../base/assert.ts";
 import { namespaceOf } from "../../base/slots/key-slots.ts";
 import {
   LOCK_SEQUENCE_OVERHEAD_BYTES,
@@ -78,6 +78,7 @@ export class SequenceTable {
 
   /** Records that a request is being applied. Its number must be above that of the record. */
   advance(record: SequenceRecord, number: number): void {
+    assert(number >= record.number, "an older request is not applied [L17]");
     this.change(record);
     if (number > record.number + 1) {
       this.#ledger.setDeadline(record, this.#host.nowMs + SEQUENCE_KEPT_MS);

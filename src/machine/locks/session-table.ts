@@ -1,5 +1,5 @@
 /** Manages the sessions that hold or wait for something in this group, and their lists of holders and waiters. */
-import { present } from "../../base/assert.ts";
+import { assert, present } from "../../base/assert.ts";
 import type { Millis, NodeId } from "../../base/ids.ts";
 import { KeyMap } from "../../base/collections/key-map.ts";
 import { LOCK_SESSION_OVERHEAD_BYTES } from "../../base/limits.ts";
@@ -147,6 +147,7 @@ export class SessionTable {
 
   /** Adds a holder to the session's list, so that it ends with the session. */
   linkHolder(holder: Holder, session: Session): void {
+    assert(holder.boundTo === null, "a holder record ends with one session [L9]");
     holder.boundTo = session;
     holder.next = session.holders;
     if (session.holders !== null) session.holders.previous = holder;
@@ -155,6 +156,7 @@ export class SessionTable {
 
   /** Undoes {@link linkHolder}. */
   unlinkHolder(holder: Holder, session: Session): void {
+    assert(holder.boundTo === session, "a holder record leaves only its own session [L9]");
     const { previous, next } = holder;
     if (previous === null) session.holders = next;
     else previous.next = next;
