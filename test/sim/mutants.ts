@@ -283,6 +283,13 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/keyspace/port-exclusion.ts",
     find: "if (db !== 0 && state.databaseIfInUse(0)?.get(key) !== undefined) return true;",
     replace: "",
+    also: [
+      {
+        file: "machine/keyspace/port-exclusion.ts",
+        find: "if (state.databaseIfInUse(0)?.get(key) !== undefined) return true;",
+        replace: "",
+      },
+    ],
     flags: REDLOCK,
   },
   {
