@@ -136,14 +136,15 @@ export const FEATURE_PARTS: readonly Part[] = [
   {
     title: "Agents",
     claim: "A resent command takes effect once, in order, and in the same cluster.",
-    labels: "S1 S2 S3 S4 S7 S8 S9 S10 S11",
+    labels: "S1 S2 S3 S4 S7 S8 S9 S10 S11 S12",
     files: {
       "machine/receipts":
-        "named-commands receipt-table horizons key-marks undeclared-keys delayed-reply named-waits moved-receipts",
-      router: "resends split wait-undo",
+        "named-commands receipt-table horizons key-marks undeclared-keys fences delayed-reply named-waits moved-receipts",
+      router: "resends split wait-undo release-rank release-order connection-fences",
       "server/streams":
         "stream-progress frame-stamps stream-ties stream-state stream-settings connection-stream stream",
       "server/connections": "connection-input",
+      server: "dispatcher",
       agent: "stream target-state cluster-guard cluster-choice",
     },
     test: SIMULATOR,
@@ -211,7 +212,7 @@ export const EXCLUSIONS: readonly Exclusion[] = [
       agent: "frames",
       base: "ports",
       commands: "cursor",
-      group: "error-replies hosted-group summary",
+      group: "error-replies hosted-group request summary",
       machine: "error-replies inspector",
       "machine/restore": "fields",
       replica: "options",
