@@ -2004,6 +2004,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/receipts/receipt-table.ts",
     find: "this.horizons.raiseUsers(receipts.map(({ user, stamp }) => [user, stamp]));",
     replace: "",
+    also: [unasserted("receipts/receipt-table.ts", "this.horizons.covers(")],
     flags: RESENDS,
   },
   {
@@ -2179,7 +2180,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "machine/receipts/named-waits.ts",
     find: "if (attempt <= found.wait.attempt)",
     replace: "if (false)",
-    known: "mutant-5",
+    known: "mutant-7",
     flags: AGENTS,
   },
   {
@@ -2188,7 +2189,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: " || operation.attempt < found.wait.attempt",
     replace: "",
     also: [unasserted("receipts/named-waits.ts", "attempt >= receipt.wait.attempt")],
-    known: "mutant-7",
+    known: "mutant-12",
     flags: AGENTS,
   },
   {

@@ -4,6 +4,7 @@
  * evicted, and has a limit of its own (`kept-elements.ts`). So have the large replies of other writes, which are dropped
  * without their receipts.
  */
+import { assert } from "../../base/assert.ts";
 import type { CommandName } from "../../base/identity/command-name.ts";
 import type { Millis, WallMillis } from "../../base/ids.ts";
 import {
@@ -339,6 +340,7 @@ export class ReceiptTable {
       // Each stream is filtered only once, because this also removes its other receipts from the set.
       const kept = this.ofStream(receipt).filter((one) => {
         if (!dropped.delete(one)) return true;
+        assert(this.horizons.covers(one, one.marks), "a horizon covers a dropped receipt [S1]");
         this.#remove(owner, one);
         return false;
       });
