@@ -152,6 +152,8 @@ export class Lane {
   recordSent(request: RoutedRequest): void {
     request.sendIndex = this.#sent;
     this.#sent += 1;
+    // An earlier request that is held may be sent before this one has its reply, and must then know that it was passed.
+    if (this.releases !== null && this.#firstWaiting < request.number) this.#noteRanEarly(request);
     if (request.reach === "confined") this.#confined += 1;
     if (request.method !== "write") {
       this.#reads += 1;

@@ -59,6 +59,14 @@ suite("router/script-order", (test) => {
     }
   });
 
+  test("a script that is held as a possible release does not run after a later command on its undeclared key", () => {
+    const world = ready();
+    const pipeline = [set("{b}data", "v"), script("f", "set {b}k first"), set("{b}k", "later")];
+
+    assert.equal(run(world, ...pipeline), ["OK", "TRYAGAIN", "OK"]);
+    assert.equal(run(world, get("{b}k")), ['"later"']);
+  });
+
   test("two scripts keep their order on a key that neither declares", () => {
     const world = ready();
 
