@@ -168,7 +168,7 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   {
     code: "TRYAGAIN",
     meaning:
-      "A temporary condition, such as overload or a slot move, prevented the command from running.",
+      "A temporary condition, such as overload or a slot move, prevented the command from taking effect.",
     retry: "safe",
     advice: "Retry after a short delay.",
   },
