@@ -183,7 +183,9 @@ export class MachineTwin {
     const own = deletions.filter(({ database }) => database === gone.db);
     const last = own.at(-1);
     if (last !== undefined && last.marks.length < 256 * mark.length) {
-      deletions[deletions.indexOf(last)] = { ...last, marks: last.marks + mark };
+      // A row's ID shows the age of its newest mark, to within 256 rows.
+      const row = this.#state.nextRow - last.row > 256 ? this.#state.nextRow++ : last.row;
+      deletions[deletions.indexOf(last)] = { ...last, row, marks: last.marks + mark };
       return;
     }
     const [row, first] = [this.#state.nextRow++, 256 * own.length];
