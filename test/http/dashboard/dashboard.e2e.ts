@@ -229,7 +229,7 @@ suite(
           ["..", ".."],
           ["", "(empty)"],
         ] as const;
-        for (const [key] of keys) await redis.call("SET", key, "odd", ...LEASE);
+        for (const [key] of keys) await redis.call("SET", key, "odd", "NX", ...LEASE);
         await stage.page("#/locks?owner=odd", async (page) => {
           for (const [key, shown] of keys) {
             await link(page, shown).click();
@@ -241,7 +241,8 @@ suite(
             assert.is(await redis.call("EXISTS", key), 0, shown);
             await page.goBack();
           }
-          for (const key of ["x\xfcy", "x\\xfcy"]) await redis.call("SET", key, "odd", ...LEASE);
+          for (const key of ["x\xfcy", "x\\xfcy"])
+            await redis.call("SET", key, "odd", "NX", ...LEASE);
           for (const search of ["\\xfc", "\\\\xfc"]) {
             await page.goto(`${stage.origin}/#/locks?search=x${search}`);
             await page.getByText("1–1 of 1").waitFor();
@@ -335,7 +336,7 @@ suite(
         const redis = await stage.client("test");
         const owner = `x${"ß".repeat(500_000)}`;
         const key = utf8("é".repeat(30_000));
-        await redis.call("SET", key, utf8(owner), ...LEASE);
+        await redis.call("SET", key, utf8(owner), "NX", ...LEASE);
         await stage.page("#/locks?search=éé", async (page) => {
           await lockNames(page).click();
           await page.locator(".lane .bar.hold").waitFor();
@@ -464,9 +465,10 @@ suite(
       "a tenant at its limit is a problem, and its user sees only its own locks",
       onStage(async (stage) => {
         const redis = await stage.client("test");
-        await redis.call("SET", "nightly", "mine", ...LEASE);
+        await redis.call("SET", "nightly", "mine", "NX", ...LEASE);
         const app = await stage.tenant("orders");
-        for (const key of ["nightly", "other"]) await app.call("SET", key, "theirs", ...LEASE);
+        for (const key of ["nightly", "other"])
+          await app.call("SET", key, "theirs", "NX", ...LEASE);
         await redis.call("TENANT", "SET", "orders", "LOCKS", 2);
         const problem = "Tenant orders is at its LOCKS limit: 2 of 2";
         await stage.page(
@@ -777,6 +779,7 @@ suite(
                 "SET",
                 `{full}${id}`.padEnd(500),
                 "me".padEnd(500),
+                "NX",
                 ...LEASE,
               ]),
             );

@@ -41,7 +41,7 @@ async function populate(stage: Stage): Promise<void> {
     for (const owner of ["a", "b", "c"])
       await tenant.call("LOCK.ACQUIRE", "mail:0", owner, 60_000, "ASYNC");
     await tenant.pipeline(
-      Array.from({ length: 40 }, (_, id) => ["SET", `digest:${id}`, "app", "PX", 30_000]),
+      Array.from({ length: 40 }, (_, id) => ["SET", `digest:${id}`, "app", "NX", "PX", 30_000]),
     );
   }
   await client.call("PAXOS.MOVE", "SLOTS", "0-999", "TO", 2);
