@@ -167,7 +167,7 @@ suite(
     test("hash fields keep their TTLs and tokens through crashes and slot moves", () => {
       const given = { fields: true, moves: true, groups: 2, nodes: 3 };
       const load = { clients: 1, lockClients: 0, ticks: 4_000 };
-      const { tally } = passed("fields-3", { ...given, ...load, faults: ["crash", "handover"] });
+      const { tally } = passed("fields-2", { ...given, ...load, faults: ["crash", "handover"] });
       assert.ok(tally.of("field reads") > 10);
       assert.ok(tally.of("expired fields taken") > 0);
       assert.ok(tally.of("rows moved") > 0);
