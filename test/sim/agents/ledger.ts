@@ -116,7 +116,7 @@ export class Ledger {
   /**
    * The pops that have returned UNKNOWN, or whose agent could not cancel them when their connection closed.
    *
-   * Allowed by known-limits.md: "A blocking pop can lose its element if its agent fails, or is cut off for 30 seconds"
+   * Allowed by known-limits.md: "A pop can lose its element if its agent fails, or is cut off for 30 seconds"
    */
   uncertainPops = 0;
   readonly #holders = new Map<string, { readonly owner: string; readonly untilMs: number }>();
