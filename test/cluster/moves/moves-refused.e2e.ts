@@ -81,13 +81,18 @@ suite(
       await withPaxlock({ args: ["--groups", "2"] }, async (paxlock) => {
         const client = await paxlock.client();
         const [hot, heavy] = [keyIn("hot", 9000, 10_000), keyIn("heavy", 12_000, 13_000)];
-        await client.pipeline([
+        const commands = [
           ["LOCK.ACQUIRE", hot, "holder", LEASE_MS],
           ...Array.from({ length: PACKET_ROWS_MAX + 1 }, (_, index) => {
             return ["LOCK.ACQUIRE", hot, `waiter-${index}`, LEASE_MS, "ASYNC"];
           }),
           ...Array.from({ length: 8 }, (_, at) => ["SET", `{${heavy}}${at}`, "x".repeat(1e6)]),
-        ]);
+        ];
+        // On a slow machine, a single pipeline would overload the node, which then rejects acquisitions.
+        for (let at = 0; at < commands.length; at += 500) {
+          const replies = await client.pipeline(commands.slice(at, at + 500));
+          assert.not.ok(replies.find((reply) => reply instanceof RespError));
+        }
 
         const ended = await followMove(
           client,
