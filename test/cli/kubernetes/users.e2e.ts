@@ -89,9 +89,10 @@ suite("kubernetes/users", (test) => {
       fake.writesLeft = Infinity;
       await applyUsers(fake.api, request, settingsOf([]));
       assert.equal(await request("ACL", "USERS"), ["default"]);
+      // The owner is the value of a key, which only the tenant may read.
       assert.match(
         String(await request("TENANT", "CALL", "billing", "LOCK.INFO", "job")),
-        /\bholder\b/,
+        /^mode,exclusive,.*owner,\(hidden\),/,
       );
     }));
 
