@@ -1,4 +1,5 @@
 /** Three nodes become six and three again, under unmodified lock libraries. */
+// runner: release (too slow for CI)
 // runner: timed (needs both cores)
 import { suite } from "../support/suite.ts";
 import { pythonLoad, redlockLoad } from "./library-loads.ts";

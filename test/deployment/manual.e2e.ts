@@ -1,4 +1,5 @@
 /** Follows `docs/deployment.md` with the packed package: from nothing to a lock, and through the cluster's maintenance. */
+// runner: release (too slow for CI)
 // runner: slow
 // runner: online
 import { execFileSync } from "node:child_process";

@@ -1,4 +1,5 @@
 /** One node is upgraded in a cluster for which a rolling upgrade is not meant. Neither side may come to harm. */
+// runner: release (too slow for CI)
 // runner: slow
 // runner: online (installs the packages of an earlier release)
 import * as assert from "uvu/assert";

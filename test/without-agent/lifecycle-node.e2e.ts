@@ -1,4 +1,5 @@
 /** Runs the Node.js and HAProxy recipes through the life of the secure deployment. */
+// runner: release (too slow for CI)
 // runner: timed (nodes under load must reply within the recipes' timeouts)
 import { suite } from "../support/suite.ts";
 import { playLifecycle } from "./lifecycle.ts";
