@@ -27,7 +27,7 @@ export const LINK_ACCEPTED = "+OK\r\n";
  */
 export const LEAST_REVISION = 5;
 
-export const LATEST_REVISION = 5;
+export const LATEST_REVISION = 6;
 
 /** The application's logins in one report, and the size of each. A node accepts a report without a login. */
 export const CLIENT_LOGINS_MAX = 16;
