@@ -19,6 +19,7 @@ import {
   newPassword,
   passwordRule,
   PROMETHEUS,
+  TENANT_FILE,
   URL_FILE,
   withIdentity,
 } from "./client-files.ts";
@@ -33,12 +34,14 @@ import {
   type Request,
 } from "./users.ts";
 
+const VALID_NAME = new RegExp(`^${APP_NAME}$`);
+
 export async function app(argv: readonly string[]): Promise<void> {
   const options = splitOptions(argv, APP_COMMAND);
   const { own, operands } = options;
   const [action, name = ""] = operands;
   if (action !== "create" || name === "") throw new UsageError("usage: paxlock app create NAME");
-  if (!new RegExp(`^${APP_NAME}$`).test(name) || name === "default" || name === PROMETHEUS) {
+  if (!VALID_NAME.test(name) || name === "default" || name === PROMETHEUS) {
     throw new UsageError(
       `the NAME must be up to 64 letters, digits, dashes and underscores, and neither default nor ${PROMETHEUS}`,
     );
@@ -58,6 +61,7 @@ export async function app(argv: readonly string[]): Promise<void> {
   const [directory, files] = [new Directory(own.get("dir")), appDirectory(name)];
   const isNew = !directory.has(files);
   const password = isNew ? newPassword() : readPassword(directory, files);
+  const tenant = tenantOf(directory, name, own.get("tenant"));
 
   const createUser = async (request: Request): Promise<void> => {
     const accepts = await acceptsPassword(request, name, password);
@@ -66,14 +70,24 @@ export async function app(argv: readonly string[]): Promise<void> {
         `the user ${name} already exists with another password; choose another name, or first run: paxlock call ACL DELUSER ${name}`,
       );
     }
+    if (accepts === true && own.has("tenant")) await requireTenant(request, name, tenant);
+    if (accepts === null && tenant !== name && (await statefulSetOf(request)) !== undefined) {
+      throw new CommandFailed(
+        "the Helm chart gives each application its own tenant; to share locks on Kubernetes, use one application's Secret in all their sidecars",
+      );
+    }
     // The password is stored before the cluster gets it, so that an interrupted command can be repeated.
-    if (!directory.has(files))
-      directory.create(files, appFiles({ name, password, addresses, ca, agentPort }));
+    if (!directory.has(files)) {
+      directory.create(files, {
+        ...appFiles({ name, password, addresses, ca, agentPort }),
+        ...(tenant !== name && { [TENANT_FILE]: `${tenant}\n` }),
+      });
+    }
     if (accepts === true) return;
     // An existing tenant keeps its limits.
-    const limits = (await request("TENANT", "GET", name)) === null ? APP_LIMITS.split(" ") : [];
-    await request("TENANT", "SET", name, ...limits);
-    await request("ACL", "SETUSER", name, "on", passwordRule(password), ...appRules(name));
+    const limits = (await request("TENANT", "GET", tenant)) === null ? APP_LIMITS.split(" ") : [];
+    await request("TENANT", "SET", tenant, ...limits);
+    await request("ACL", "SETUSER", name, "on", passwordRule(password), ...appRules(tenant));
   };
   let cluster: IdentityReply | undefined;
   let statefulSet: string | undefined;
@@ -95,7 +109,7 @@ export async function app(argv: readonly string[]): Promise<void> {
     return;
   }
   const done = isNew
-    ? `Created the application ${name}.`
+    ? `Created the application ${name}${tenant === name ? "" : ` in the tenant ${tenant}`}.`
     : `The agent of ${name} now has this cluster's identity.`;
   const lines =
     isNew || hasNewIdentity
@@ -124,6 +138,29 @@ export async function app(argv: readonly string[]): Promise<void> {
       "warning: the user default has no password, so a client without a login is an administrator",
     );
   warnIfMisplaced(directory, files, configuration.configFile);
+}
+
+/** The directory decides, so that a command that is repeated after a restore cannot separate applications that share locks. */
+function tenantOf(directory: Directory, name: string, given: string | undefined): string {
+  if (given !== undefined && !VALID_NAME.test(given))
+    throw new UsageError("--tenant must be up to 64 letters, digits, dashes and underscores");
+  const files = appDirectory(name);
+  if (!directory.has(files)) return given ?? name;
+  const file = `${files}/${TENANT_FILE}`;
+  const recorded = directory.has(file) ? directory.read(file).trim() : name;
+  if (!VALID_NAME.test(recorded))
+    throw new CommandFailed(`${directory.path(file)} does not contain the name of a tenant`);
+  if ((given ?? recorded) === recorded) return recorded;
+  throw new CommandFailed(
+    `${directory.path(files)} belongs to the tenant ${recorded}, and moving it could grant its locks twice; choose another NAME`,
+  );
+}
+
+async function requireTenant(request: Request, name: string, tenant: string): Promise<void> {
+  if ((await userField(request, name, "tenant")) === tenant) return;
+  throw new CommandFailed(
+    `the user ${name} already exists outside the tenant ${tenant}, and moving it could grant its locks twice; choose another NAME`,
+  );
 }
 
 /** Returns undefined unless the nodes are pods. The user may lack the permission for PAXOS.STATUS. */

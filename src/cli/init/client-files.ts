@@ -14,9 +14,12 @@ export const PROMETHEUS = "prometheus";
 export const PROMETHEUS_RULES = ["+info"];
 
 /** The ACL rules of an application's user. Clearing a cache must not release its locks. */
-export function appRules(name: string): string[] {
-  return ["~*", "&*", "+@all", "-flushdb", "-flushall", `tenant=${name}`];
+export function appRules(tenant: string): string[] {
+  return ["~*", "&*", "+@all", "-flushdb", "-flushall", `tenant=${tenant}`];
 }
+
+/** The file with the name of an application's tenant. It exists only if that differs from the application's name. */
+export const TENANT_FILE = "tenant";
 
 /** The file with the URL at which an application reaches its agent. */
 export const URL_FILE = "url";

@@ -15,6 +15,8 @@ interface Scene {
   readonly agentPort: number;
   /** Connects with the present content of the application's `url` file. */
   readonly connect: () => Redis;
+  /** Connects to the node with the login of an application. */
+  readonly login: (name: string) => Redis;
   /** Runs a command as the administrator. */
   readonly admin: (...args: readonly string[]) => ReturnType<typeof runPaxlock>;
 }
@@ -37,9 +39,15 @@ async function withApplication(body: (scene: Scene) => Promise<void>): Promise<v
         clients.push(client);
         return client;
       };
+      const login = (username: string): Redis => {
+        const secret = readFileSync(join(cwd, `app-${username}/password`), "utf8").trim();
+        const client = new Redis({ host: "127.0.0.1", port, username, password: secret });
+        clients.push(client);
+        return client;
+      };
       try {
         assert.is((await runPaxlock([...args, "--ready", "--wait", "20s"], { cwd })).stderr, "");
-        await body({ agentPort, connect, admin });
+        await body({ agentPort, connect, login, admin });
       } finally {
         for (const client of clients) client.disconnect();
         await agent.end("SIGKILL");
@@ -65,6 +73,22 @@ suite(
           stranger.close();
         }
         assert.is(await application.get("job"), "me");
+      });
+    });
+
+    test("applications in one tenant exclude each other, also after a user is created again", async () => {
+      await withApplication(async ({ connect, login, admin }) => {
+        const create = (...args: string[]) => admin("app", "create", "cron", ...args);
+        assert.is(await connect().set("job", "shop", "NX"), "OK");
+        assert.match((await create("--tenant", "shop")).stdout, "cron in the tenant shop");
+        await admin("call", "ACL", "DELUSER", "cron");
+        assert.match((await create("--tenant", "other")).stderr, "belongs to the tenant shop");
+        assert.is((await create()).code, 0);
+        const cron = login("cron");
+        assert.is(await cron.set("job", "cron", "NX"), null);
+        cron.disconnect();
+        await admin("call", "ACL", "SETUSER", "cron", "tenant=");
+        assert.match((await create("--tenant", "shop")).stderr, "outside the tenant shop");
       });
     });
 
