@@ -1,5 +1,6 @@
 /** A contended lock in the reply of LOCK.STATS, and its explanation for `paxlock top`, `paxlock info` and the dashboard. */
 import { formatDuration } from "../base/format-duration.ts";
+import { IMPORT_CLIENT_NAME } from "../base/identity/client-identity.ts";
 import type { ValueOf } from "./record.ts";
 import { integer, millis, nullable, record, required, text, word } from "./record.ts";
 
@@ -41,6 +42,7 @@ const counted = (count: number, noun: string): string =>
 
 /** Formats a client as `10.0.0.7:51234 (billing-1, user alice)`, without the default user. Empty if it is unknown. */
 export function clientText({ address, clientName, user }: Client): string {
+  if (clientName === IMPORT_CLIENT_NAME) return "a client of Redis (imported)";
   const names = [clientName, user === "" || user === "default" ? "" : `user ${user}`];
   const known = names.filter((name) => name !== "").join(", ");
   return address === "" || known === "" ? address : `${address} (${known})`;

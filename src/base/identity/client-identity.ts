@@ -20,6 +20,9 @@ export interface ClientDescription {
   readonly user: string;
 }
 
+/** The name of the connection with which `paxlock import` copies locks. Their real holders are unknown. */
+export const IMPORT_CLIENT_NAME = "paxlock-import";
+
 /** The user of a connection that has not logged in. */
 const IMPLIED_USER = "default";
 

@@ -1,6 +1,7 @@
 /** The connection to the Paxlock cluster that receives the keys. It retries through failovers and rate limits. */
 import { classify } from "../../admin/errors.ts";
 import { formatEndpoint } from "../../base/address.ts";
+import { IMPORT_CLIENT_NAME } from "../../base/identity/client-identity.ts";
 import { isErrorReply, type ClientReply } from "../../resp/reply-parser.ts";
 import { ClusterClient } from "../connection/cluster-client.ts";
 import {
@@ -58,6 +59,9 @@ return redis.error_reply(type(result) == 'table' and result.err or result)
 
 export type Command = readonly string[];
 
+/** Each copied hold records this name, so that the end of the import is not taken for the death of its holder. */
+const SET_NAME = ["CLIENT", "SETNAME", IMPORT_CLIENT_NAME];
+
 /** Builds the command that copies a key. `marker` is the key's current marker, or an empty string. */
 export function copyCommand(key: string, source: SourceKey, marker: string): Command {
   const { args, lease, fieldExpiries, readAtMs } = source;
@@ -107,7 +111,7 @@ export class Destination {
   async requireWritable(): Promise<void> {
     const [help] = await this.run([["LOCK.HELP"]]);
     if (isUnknownCommand(help)) throw this.#notPaxlock();
-    const [reply = null] = await this.run([["EVAL", PROBE_SCRIPT, "1", PROBE_KEY]]);
+    const [, reply = null] = await this.run([SET_NAME, ["EVAL", PROBE_SCRIPT, "1", PROBE_KEY]]);
     if (!isErrorReply(reply)) return;
     const name = formatEndpoint(this.#client.endpoint);
     const hint =
@@ -198,6 +202,7 @@ export class Destination {
     this.#client = await this.#cluster.connect();
     // The list may include a Redis server by mistake, which would accept the copies.
     if (isUnknownCommand(await this.#client.call("LOCK.HELP"))) throw this.#notPaxlock();
+    await this.#client.call(...SET_NAME);
     if (this.#db === 0) return;
     const reply = await this.#client.call("SELECT", String(this.#db));
     if (isErrorReply(reply)) throw new NodeUnreachable(reply.text);

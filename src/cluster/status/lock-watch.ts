@@ -2,7 +2,7 @@
  * Watches the contended locks of the groups that this node leads. The holder may be a client of any node, and any node
  * may have counted the earlier holds of its pattern. So this node asks them all about a hold that keeps others waiting.
  */
-import { describeClient } from "../../base/identity/client-identity.ts";
+import { describeClient, IMPORT_CLIENT_NAME } from "../../base/identity/client-identity.ts";
 import type { Millis } from "../../base/ids.ts";
 import type { Reply } from "../../base/reply.ts";
 import type { NodeContext } from "../../router/node-context.ts";
@@ -115,7 +115,8 @@ export class LockWatch {
     const holders = locks.map(({ holder }) => holder);
     const questions = JSON.stringify(
       locks.map(({ db, key, holder }): Question => {
-        return { db, key, address: describeClient(holder?.client ?? "").address };
+        const { address, name } = describeClient(holder?.client ?? "");
+        return { db, key, address: name === IMPORT_CLIENT_NAME ? "" : address };
       }),
     );
     const peers = members.filter(({ id }) => id !== self);

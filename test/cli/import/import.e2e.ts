@@ -107,6 +107,9 @@ suite(
           const locks = await runPaxlock(["locks", "--address", `redis://127.0.0.1:${port}/3`]);
           expectExit(locks, 0, "third");
           assert.not.match(locks.stdout, "paxlock:import");
+          const info = await runPaxlock(["info", "string", "--json", "--port", String(port)]);
+          expectExit(info, 0, '"closedAgoMs":null');
+          expectExit(await runPaxlock(["info", "string", "--port", String(port)]), 0, "(imported)");
 
           await paxlock.pipeline([
             ["DEL", "string"],
