@@ -31,7 +31,8 @@ const CALL = /\.p?call\b(?:\s*\(\s*["']([\w.]+)["'])?/g;
 
 /** An unknown script is judged by the commands that its text names. */
 export function rankOfScript({ purpose, upkeep, body }: ScriptFacts): Rank {
-  if (purpose !== null) return purpose === "release" ? RANK.release : RANK.holding;
+  if (purpose === "release") return RANK.release;
+  if (purpose === "acquire" || purpose === "renew") return RANK.holding;
   const calls = [...body.matchAll(CALL)].map(([, name = ""]) => name);
   const isCheck = (name: string): boolean => OWNER_CHECK.test(name);
   const deletes = calls.some((name) => DELETION.test(name) || REMOVAL.test(name));

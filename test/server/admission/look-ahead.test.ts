@@ -18,7 +18,7 @@ const LEASE_MS = 10_000;
 /** Redlock renews this long before its lease ends. */
 const MARGIN_MS = 500;
 
-const [, EXTEND = "", RELEASE = ""] = redlock.scripts.map(({ sources }) => sources?.[0]);
+const [, EXTEND = "", RELEASE = ""] = redlock.scripts.flatMap(({ sources = [] }) => sources);
 
 const words = (line: string): Command => line.split(" ");
 const repeat = (count: number, ...lines: string[]): Command[] =>

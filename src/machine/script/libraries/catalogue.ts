@@ -7,33 +7,9 @@ import { SCRIPTS_KNOWN_MAX } from "../../../base/limits.ts";
 import type { NativeScript } from "../native-programs.ts";
 import { normalForm } from "../normal-form.ts";
 import { readShebang } from "../shebang.ts";
-import { common } from "./common.ts";
-import { goZero } from "./go-zero.ts";
+import { LIBRARIES } from "./all.ts";
 import type { Acquisition, LibraryScript, NxScript, ScriptPurpose } from "./library.ts";
-import { redisPy } from "./redis-py.ts";
-import { redisSemaphore } from "./redis-semaphore.ts";
-import { redisson } from "./redisson.ts";
-import { redlockRb } from "./redlock-rb.ts";
-import { redlock } from "./redlock.ts";
-import { redsync } from "./redsync.ts";
-import { rslock } from "./rslock.ts";
-import { spring } from "./spring.ts";
-import { symfony } from "./symfony.ts";
-
-/** Patterns are tried in this order. */
-const LIBRARIES = [
-  redisson,
-  symfony,
-  redisSemaphore,
-  redisPy,
-  redlock,
-  redlockRb,
-  redsync,
-  rslock,
-  spring,
-  goZero,
-  common,
-];
+import { companionOf, libraryOfLock } from "./names.ts";
 
 /** The longest known acquire script has about 3 KB. */
 const PATTERN_BYTES_MAX = 8 * 1024;
@@ -91,6 +67,26 @@ export function listedScript(sha: string): ListedScript | null {
   return BY_SHA.get(sha) ?? null;
 }
 
+/** One call of a script. `body` is null if only the SHA-1 is known. */
+export interface ScriptCall {
+  readonly sha: string;
+  readonly body: string | null;
+  readonly keys: readonly string[];
+  readonly args: readonly string[];
+}
+
+/** Identifies a call by its script, or else by the keys and owners that it names. Either result may be null alone. */
+export function identifyCall(call: ScriptCall): Pick<ScriptFacts, "library" | "purpose"> {
+  const { sha, body, keys, args } = call;
+  // A long text is no lock script, and would displace others from the cache.
+  const script =
+    body === null || body.length > PATTERN_BYTES_MAX ? listedScript(sha) : recognise(sha, body);
+  const companion = keys.map(companionOf).find((each) => each?.isAmbiguous === false);
+  const library =
+    (companion?.library ?? libraryOfLock(keys[0] ?? "", args))?.name ?? script?.library ?? null;
+  return { library, purpose: script?.purpose ?? null };
+}
+
 function examine(sha: string, body: string): ScriptFacts {
   byForm ??= new Map(
     LISTED.flatMap((script) =>
@@ -102,14 +98,14 @@ function examine(sha: string, body: string): ScriptFacts {
   );
   const shebang = readShebang(body);
   const form = "text" in shebang || shebang.noWrites ? null : normalForm(shebang.source);
-  const script = BY_SHA.get(sha) ?? byForm.get(form?.text ?? "");
+  const script = byForm.get(form?.text ?? "") ?? BY_SHA.get(sha);
   const { program, hashProgram } = script ?? {};
   const text = patternText(body);
   const matched = matchAcquirePattern(text);
   return {
     body,
     shebang,
-    library: (script ?? matched)?.library ?? null,
+    library: (BY_SHA.get(sha) ?? script ?? matched)?.library ?? null,
     purpose: script?.purpose ?? (matched === null ? null : "acquire"),
     native: program === undefined || form === null ? null : { program, callLines: form.callLines },
     isUnlock: script?.isUnlock === true,

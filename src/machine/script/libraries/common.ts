@@ -84,4 +84,5 @@ export const common: Library = {
       ttl: /'set',(?:key|keys\[1\]),argv\[\d\],'px',argv\[(\d)\]\)/,
     },
   ],
+  endings: ["delete"],
 };

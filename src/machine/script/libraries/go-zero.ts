@@ -14,4 +14,5 @@ export const goZero: Library = {
       nx: { granted: OK, busy: null },
     },
   ],
+  endings: ["delete"],
 };

@@ -1,4 +1,4 @@
-/** The types with which each file of this directory describes one library's scripts. */
+/** The types with which each file of this directory describes one library. */
 import type { Reply } from "../../../base/reply.ts";
 import type { NativeProgram } from "../native-programs.ts";
 
@@ -10,16 +10,53 @@ export interface Library {
   readonly acquirePatterns?: readonly AcquirePattern[];
   /** Recognises the scripts that renew or release a hash or sorted set, and write more than its TTL. */
   readonly upkeepPatterns?: readonly Pick<AcquirePattern, "needs" | "ttl">[];
+  /** The keys of the library's locks with default settings. Without it, the key is the name that the application chose. */
+  readonly lockKeys?: readonly NameRule[];
+  readonly companions?: readonly Companion[];
+  /** Matches the keys of the library's queues and maps. Locks among them guard that data, and must stay with it. */
+  readonly dataKeys?: RegExp;
+  /** Matches the owners that the library generates. Give it only if no other program has that format. */
+  readonly owner?: RegExp;
+  /** The ways in which a healthy holder ends its hold. */
+  readonly endings: readonly HoldEnding[];
 }
 
-/** An acquire script may also renew a lock that the caller holds. */
-export type ScriptPurpose = "acquire" | "renew" | "release";
+/**
+ * - `delete`: the holder deletes the key.
+ * - `remove`: it removes its element from a hash or sorted set.
+ * - `shorten`: it cuts the lease short, possibly with a new value, and lets the key expire.
+ * - `return`: it adds its permits to a counter, which names no owner.
+ */
+export type HoldEnding = "delete" | "remove" | "shorten" | "return";
+
+export interface NameRule {
+  /**
+   * Literal text with these placeholders:
+   *
+   *     <name>    the name that the application gave the lock
+   *     <tagged>  that name in braces, or unchanged if it contains a brace
+   *     <part>    any text without a colon
+   */
+  readonly template: string;
+  /** True if applications also give such names to other keys. */
+  readonly isAmbiguous?: boolean;
+}
+
+/** A key or channel that belongs to a lock. A lock that is copied without its companion keys may be granted twice. */
+export interface Companion extends NameRule {
+  readonly kind: "key" | "channel";
+  /** The key of the lock, if it is not `<name>`. */
+  readonly lock?: string;
+}
+
+/** An acquire script may also renew a lock that the caller holds. `configure` sets the size of a semaphore or latch. */
+export type ScriptPurpose = "acquire" | "renew" | "release" | "inspect" | "configure";
 
 export interface LibraryScript {
   readonly purpose: ScriptPurpose;
   /** A script matches if it has the normal form of one of these texts. */
   readonly sources?: readonly string[];
-  /** A script also matches by its SHA-1. */
+  /** A script also matches by its SHA-1, which is all that EVALSHA shows. For a known text, `sources` take precedence. */
   readonly shas?: readonly string[];
   /** Replaces Lua, and counts no steps. Adding one therefore needs a feature level. */
   readonly program?: NativeProgram;

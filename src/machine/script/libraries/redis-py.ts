@@ -27,6 +27,16 @@ const addToLease: NativeProgram = (call) => {
 export const redisPy: Library = {
   name: "redis-py",
   scripts: [
+    { purpose: "release", shas: ["c3f8721cbb97f72bc19e972846bd7aaf91901658"] },
+    {
+      purpose: "renew",
+      shas: [
+        "a4e8783852e6b949f9ef3a97212805108459a890",
+        "1cac51482acf5858da00f6d685d68f886cd6b6b2",
+        "f335028e570b0f7f958d558097d9857b8dd9b09b",
+        "86adac77e1e4eac7090cbbe12386ad98a2b4124c",
+      ],
+    },
     ...compareScripts({ match: 1, mismatch: 0, missing: 0 }, (command) => [
       `local v = ${GET} if not v or v ~= ARGV[1] then return 0 end ${command} return 1`,
     ]),
@@ -46,4 +56,5 @@ export const redisPy: Library = {
       program: addToLease,
     },
   ],
+  endings: ["delete"],
 };

@@ -14,4 +14,5 @@ export const redlockRb: Library = {
       nx: { granted: OK, busy: null, thirdArgument: "yes" },
     },
   ],
+  endings: ["delete"],
 };

@@ -60,6 +60,27 @@ export const redlock: Library = {
   scripts: [
     {
       purpose: "acquire",
+      shas: [
+        "e5a322e2634ef59a516e8ea150cb085afafee684",
+        "96da70f7716f27d278a5218544df37fd8b0a5e4c",
+      ],
+    },
+    {
+      purpose: "renew",
+      shas: [
+        "ce46f80993d5dac20dd066eb301a4e37994bdbed",
+        "aed6f382e410db8ba7926d4e5e9aab410bf2a78a",
+      ],
+    },
+    {
+      purpose: "release",
+      shas: [
+        "0f0f23b9048b36752b5be114f357ba083449f908",
+        "e4612211c9f8f51c257e26e056b0a654b3187242",
+      ],
+    },
+    {
+      purpose: "acquire",
       sources: [
         `for i, key in ipairs(KEYS) do if redis.call("exists", key) == 1 then return 0 end end ${SET_ALL}`,
       ],
@@ -86,4 +107,5 @@ export const redlock: Library = {
       isUnlock: true,
     },
   ],
+  endings: ["delete"],
 };

@@ -20,6 +20,8 @@ const touchOrSet: NativeProgram = (call) => {
 export const redsync: Library = {
   name: "redsync",
   scripts: [
+    { purpose: "renew", shas: ["b6b55c439e02c6f52ffb8be7ec8c0d0ac816ea79"] },
+    { purpose: "release", shas: ["e950836ed1e694540c503ef9972b8de518044d3b"] },
     ...compareScripts({ match: null, mismatch: 0, missing: -1 }, (command) => [
       `local v = ${GET} if v == ARGV[1] then return ${command} elseif v == false then return -1 else return 0 end`,
     ]),
@@ -32,4 +34,5 @@ export const redsync: Library = {
       program: touchOrSet,
     },
   ],
+  endings: ["delete"],
 };

@@ -15,4 +15,5 @@ export const rslock: Library = {
       program: compareAnd("set", { match: 1, mismatch: 0, missing: 0 }),
     },
   ],
+  endings: ["delete"],
 };

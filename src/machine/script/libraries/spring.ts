@@ -16,4 +16,5 @@ export const spring: Library = {
       nx: { granted: 1, busy: null },
     },
   ],
+  endings: ["delete"],
 };

@@ -1,4 +1,4 @@
-/** The scripts of Symfony's `RedisStore`. */
+/** The `RedisStore` of Symfony's Lock and Semaphore components. */
 import type { Library } from "./library.ts";
 
 const ARGUMENTS = {
@@ -23,4 +23,10 @@ export const symfony: Library = {
       ttl: ARGUMENTS.ttl,
     },
   ],
+  lockKeys: [{ template: "{<name>}:time", isAmbiguous: true }],
+  companions: [
+    { kind: "key", template: "{<name>}:weight", lock: "{<name>}:time", isAmbiguous: true },
+    { kind: "key", template: "symfony_check_support_time" },
+  ],
+  endings: ["remove"],
 };

@@ -1,0 +1,108 @@
+/** Decides whether keys are locks. A verdict may change a report or cause a question, but never data or a reply. */
+import { companionOf, libraryOfData, libraryOfLock } from "./names.ts";
+
+export interface Judgement {
+  readonly verdict: "lock" | "not-a-lock" | "unsure";
+  /** A clause in lower case. It never contains a value. */
+  readonly reason: string;
+}
+
+/** The things that requests were seen to do to the keys of one pattern, as bits. */
+export const SEEN = {
+  /** Created a key or field only if it was missing, as `SET NX` does. */
+  conditional: 1,
+  /** Tested a key in a script or after WATCH, and then created it. Rate limiters do that too. */
+  tested: 2,
+  /** Compared the value with an owner, and then deleted or extended the key. */
+  ownerChecked: 4,
+  /** Wrote a key without any condition. */
+  written: 8,
+  /** Raised a number in the key. */
+  incremented: 16,
+  /** Lowered a number in the key. */
+  decremented: 32,
+  /** Read the value, and did not go on to release or renew the key. */
+  read: 64,
+} as const;
+
+/** The outcomes of the holds of one pattern, as the statistics count them. */
+export type HoldCounts = Readonly<
+  Record<"refused" | "renewals" | "shortened" | "released" | "expired" | "broken" | "late", number>
+>;
+
+export interface Evidence {
+  /** A library that a script, a key or an owner has shown. */
+  readonly library: string | null;
+  /** Bits of {@link SEEN}. */
+  readonly seen: number;
+  readonly counts: HoldCounts;
+}
+
+/** An owner is a token or a host name. A longer value is data. */
+export const OWNER_BYTES_MAX = 256;
+
+const lock = (reason: string): Judgement => ({ verdict: "lock", reason });
+const notALock = (reason: string): Judgement => ({ verdict: "not-a-lock", reason });
+const unsure = (reason: string): Judgement => ({ verdict: "unsure", reason });
+
+/** A lock is created only while it is free, and is normally ended or renewed by its holder. */
+export function judgeTraffic({ library, seen, counts }: Evidence): Judgement {
+  const saw = (bits: number): boolean => (seen & bits) !== 0;
+  if (library !== null) return lock(`${library} uses them as locks`);
+  const isGuarded = saw(SEEN.conditional | SEEN.tested);
+  if (isGuarded && saw(SEEN.incremented) && saw(SEEN.decremented))
+    return unsure("their count rises and falls, as that of a semaphore or a quota does");
+  if (saw(SEEN.incremented | SEEN.decremented)) return notALock("they are counters");
+  if (!isGuarded && (saw(SEEN.written) || !saw(SEEN.ownerChecked)))
+    return notALock("they are written without a condition");
+
+  const { refused, renewals, shortened, released, expired, broken, late } = counts;
+  const ended = released + late + shortened;
+  if (broken > ended) return notALock("they are overwritten more often than released");
+  if (saw(SEEN.ownerChecked)) return lock("their owner is checked before a release or renewal");
+  const abandoned = Math.max(0, expired - late - shortened);
+  if (ended > 0 && 2 * ended >= abandoned) {
+    return saw(SEEN.read) && refused === 0
+      ? unsure("they are taken and deleted as locks are, but also read as cache entries are")
+      : lock("they are taken only while free, and then released");
+  }
+  if (!saw(SEEN.conditional)) {
+    return renewals + expired > 0
+      ? notALock("they are updated or expire, and are not released")
+      : unsure("they are tested and then created, but no hold was seen to end");
+  }
+  if (renewals > 0 && refused > 0) return lock("their holder renews them while others are refused");
+  if (saw(SEEN.read)) return notALock("they are filled once and then read, as cache entries are");
+  return unsure(
+    expired === 0
+      ? "they are taken only while free, but no hold was seen to end"
+      : "they are taken only while free and left to expire, as idempotency keys and some job locks are",
+  );
+}
+
+/** A key as it is stored, without any traffic. */
+export interface StoredKey {
+  readonly key: string;
+  /** The reply of TYPE. */
+  readonly type: string;
+  readonly hasTtl: boolean;
+  /** The value of a string, which may be cut after {@link OWNER_BYTES_MAX} + 1 bytes, or some fields or members. */
+  readonly contents: readonly string[];
+}
+
+const LOCK_WORD = /(?<![a-z])(?:[Ll]ock|LOCK)|[a-z]Lock|[Mm]utex|[Ss]emaphore|redlock/;
+
+export function judgeKey({ key, type, hasTtl, contents }: StoredKey): Judgement {
+  const keeper = libraryOfData(key);
+  if (keeper !== null) return notALock(`it belongs to the data of ${keeper.name}`);
+  const companion = companionOf(key);
+  const library =
+    companion?.isAmbiguous === false ? companion.library : libraryOfLock(key, contents);
+  if (library !== null) return lock(`it belongs to a lock of ${library.name}`);
+  if (type !== "string" && type !== "hash" && type !== "zset")
+    return notALock(`it has the type ${type}`);
+  if (contents.some(({ length }) => length > OWNER_BYTES_MAX))
+    return notALock("its value is too long for an owner");
+  if (LOCK_WORD.test(key)) return unsure("its name suggests a lock");
+  return hasTtl ? unsure("it has a TTL and a short value") : notALock("it has no TTL");
+}

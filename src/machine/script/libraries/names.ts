@@ -1,0 +1,81 @@
+/** Recognises libraries by the names of their keys and channels, and by their owners. */
+import { LIBRARIES } from "./all.ts";
+import type { Companion, Library } from "./library.ts";
+
+export interface CompanionName {
+  readonly library: Library;
+  readonly kind: Companion["kind"];
+  /** True if the name may also be an application's own key. */
+  readonly isAmbiguous: boolean;
+  /** The keys of the locks that it may belong to. They need not exist. Empty for a name that all locks share. */
+  readonly locks: readonly string[];
+}
+
+/** Longer names are not examined, which limits the time of a match. */
+const NAME_BYTES_MAX = 2_048;
+
+const PLACEHOLDERS: Readonly<Record<string, string>> = {
+  "<name>": "(?<name>.+)",
+  "<tagged>": "(?<tagged>[^{]*\\{.*)",
+  "<part>": "[^:]+",
+};
+
+function compile(template: string): RegExp {
+  const source = template.replaceAll(/<\w+>|\W/g, (text) => PLACEHOLDERS[text] ?? `\\${text}`);
+  return new RegExp(`^${source}$`, "s");
+}
+
+const COMPANIONS = LIBRARIES.flatMap((library) =>
+  (library.companions ?? []).map((rule) => ({ library, rule, pattern: compile(rule.template) })),
+);
+
+const LOCK_KEYS = LIBRARIES.flatMap((library) =>
+  (library.lockKeys ?? [])
+    .filter(({ isAmbiguous }) => isAmbiguous !== true)
+    .map(({ template }) => ({ library, pattern: compile(template) })),
+);
+
+/** Returns null unless a library may use this key or channel besides a lock. */
+export function companionOf(name: string): CompanionName | null {
+  if (name.length > NAME_BYTES_MAX) return null;
+  const matches = COMPANIONS.filter(({ pattern }) => pattern.test(name));
+  const [first] = matches;
+  if (first === undefined) return null;
+  const locks = matches.flatMap(({ rule: { lock = "<name>" }, pattern }) =>
+    lockNames(pattern.exec(name)?.groups).map((each) => lock.replace("<name>", () => each)),
+  );
+  const isAmbiguous = matches.every(({ rule }) => rule.isAmbiguous === true);
+  return { library: first.library, kind: first.rule.kind, isAmbiguous, locks };
+}
+
+/** The locks `a` and `{a}` have the same companions. */
+function lockNames({ name, tagged }: Partial<Record<string, string>> = {}): string[] {
+  if (tagged === undefined) return name === undefined ? [] : [name];
+  return /^\{[^{]*\}$/.test(tagged) ? [tagged.slice(1, -1), tagged] : [tagged];
+}
+
+/** Returns the library that the key of a lock or one of its possible owners shows beyond doubt. */
+export function libraryOfLock(key: string, owners: readonly string[] = []): Library | null {
+  if (key.length > NAME_BYTES_MAX) return null;
+  const isOwner = (format: RegExp): boolean =>
+    owners.some((owner) => owner.length <= NAME_BYTES_MAX && format.test(owner));
+  return (
+    LOCK_KEYS.find(({ pattern }) => pattern.test(key))?.library ??
+    LIBRARIES.find(({ owner }) => owner !== undefined && isOwner(owner)) ??
+    null
+  );
+}
+
+const SHORTENING_OWNERS = LIBRARIES.flatMap(({ owner, endings }) =>
+  owner !== undefined && endings.includes("shorten") ? [owner] : [],
+);
+
+/** True if the owner's library may end a hold with a write that leaves the key to expire. */
+export function endsByShortening(owner: string): boolean {
+  return SHORTENING_OWNERS.some((format) => format.test(owner));
+}
+
+/** Returns the library whose queue or map has this key. */
+export function libraryOfData(key: string): Library | null {
+  return LIBRARIES.find(({ dataKeys }) => dataKeys?.test(key) === true) ?? null;
+}
