@@ -3,6 +3,7 @@ import type { Millis } from "../base/ids.ts";
 import type { LockSample } from "../machine/locks/lock-samples.ts";
 import { LockSamples } from "../machine/locks/lock-samples.ts";
 import { listingDatabase } from "../machine/namespace.ts";
+import type { ContendedLock } from "./contended-lock.ts";
 import type { LockSource } from "./contended-locks.ts";
 import { ContendedLocks } from "./contended-locks.ts";
 import { TotalDurations } from "./durations.ts";
@@ -70,6 +71,12 @@ export class LockCollector {
   /** Compares the contended locks with their state. Call it after {@link advanceTo}. */
   review(source: LockSource): void {
     try {
+      for (const name of source.queued()) {
+        const { db, key } = name;
+        if (this.contended.find(db, key) !== undefined) continue;
+        const heldMs = source.summary(name)?.holder?.heldMs ?? 0;
+        this.contended.admit(name, this.rowOf(db, key)?.pattern ?? null, heldMs, this.#nowMs);
+      }
       this.contended.review(source, this.#nowMs);
     } catch (thrown) {
       this.#fail(thrown);
@@ -164,7 +171,7 @@ export class LockCollector {
         return;
       case "refused":
         tally.refused += 1;
-        this.contended.lockFor(db, key, this.#nowMs)?.refused(sample.owner, this.#nowMs);
+        this.#follow(row, sample)?.refused(sample.owner, this.#nowMs);
         return;
       case "shortened":
         tally.shortened += 1;
@@ -174,11 +181,16 @@ export class LockCollector {
         return;
       case "timed-out":
         tally.timedOut += 1;
-        this.contended.lockFor(db, key, this.#nowMs)?.queued(0, this.#nowMs);
+        this.#follow(row, sample)?.queued(0, this.#nowMs);
         return;
       case "deadlock":
         tally.deadlocked += 1;
     }
+  }
+
+  #follow({ db, pattern }: PatternRow, { key, elapsedMs }: LockSample): ContendedLock | null {
+    const { contended } = this;
+    return contended.find(db, key) ?? contended.admit({ db, key }, pattern, elapsedMs, this.#nowMs);
   }
 
   #countEnd(row: PatternRow, { kind, key, spanMs }: LockSample, heldMs: Millis): void {

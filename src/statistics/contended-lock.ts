@@ -69,8 +69,10 @@ class Hold {
 export class ContendedLock {
   readonly db: number;
   readonly key: string;
-  /** When the other nodes were last asked about this lock. */
-  askedAtMs = 0;
+  /** Null if the pattern has no row of its own. */
+  readonly pattern: string | null;
+  /** The start of this lock's wait for the next question to the other nodes. */
+  askedAtMs: Millis;
   #hold = new Hold();
   #lastHolder: HolderSummary | null = null;
   #waiters = 0;
@@ -80,9 +82,11 @@ export class ContendedLock {
   /** The time of the last {@link observe}. */
   #nowMs: Millis;
 
-  constructor(db: number, key: string, nowMs: Millis) {
+  constructor(db: number, key: string, pattern: string | null, nowMs: Millis) {
     this.db = db;
     this.key = key;
+    this.pattern = pattern;
+    this.askedAtMs = nowMs;
     this.#nowMs = nowMs;
     this.#periodEndMs = nowMs + PERIOD_MS;
   }
@@ -155,14 +159,16 @@ export class ContendedLock {
   /** How long the present hold has kept others waiting. */
   get blockedMs(): Millis {
     const { firstBlockedAtMs, lastBlockedAtMs, refused, wasQueued } = this.#hold;
-    const isBlocked =
-      (refused >= REFUSALS_MIN || wasQueued) && this.#nowMs - lastBlockedAtMs <= QUIET_MS;
+    const isBlocked = (refused >= REFUSALS_MIN || wasQueued) && !this.isQuiet;
     return isBlocked ? lastBlockedAtMs - firstBlockedAtMs : 0;
   }
 
+  get isQuiet(): boolean {
+    return this.#nowMs - this.#hold.lastBlockedAtMs > QUIET_MS;
+  }
+
   get isOver(): boolean {
-    const { holder, lastBlockedAtMs } = this.#hold;
-    const isBlocking = holder !== null && this.#nowMs - lastBlockedAtMs <= QUIET_MS;
+    const isBlocking = this.holder !== null && !this.isQuiet;
     return !isBlocking && this.#waiters === 0 && this.#lastMinute("refused") === 0;
   }
 

@@ -6,10 +6,25 @@ import { encodeReport } from "../../src/statistics/report.ts";
 import { commandOf } from "../machine/locks/command-rig.ts";
 import { SHARED } from "../machine/locks/lock-rig.ts";
 import { suite } from "../support/suite.ts";
-import { INCIDENTS, job, MINUTE_MS, repeat, STUCK_KEY, Traffic, warmedUp } from "./traffic.ts";
+import { word } from "./statistics-rig.ts";
+import {
+  INCIDENTS,
+  job,
+  MINUTE_MS,
+  once,
+  repeat,
+  STUCK_KEY,
+  Traffic,
+  warmedUp,
+} from "./traffic.ts";
 
 const STUCK = [`${STUCK_KEY} stuck`];
 const HOUR = { ttlMs: 60 * MINUTE_MS, waitMs: 60 * MINUTE_MS };
+
+const inDatabase0 = (line: string) => commandOf(line);
+const attempts = (key: string) =>
+  ["a", "b", "c", "d", "e"].map((owner) => `set ${key} ${owner} nx px 600000`);
+const contended = (key: string) => [...attempts(key), `del ${key}`];
 
 suite("statistics/stuck", (test) => {
   test("a crashed holder is named with its token and its closed connection, and never with its value", () => {
@@ -120,6 +135,28 @@ suite("statistics/stuck", (test) => {
 
     assert.equal(traffic.warnings, STUCK);
   });
+
+  const floods: Record<string, (id: number) => string[]> = {
+    "briefly contended locks of its own pattern": (id) => contended(`invoice:${10_000 + id}`),
+    "briefly contended locks of many patterns": (id) => contended(`${word(id % 500)}:${id}`),
+    "throttles that refuse for longer, and more often": (id) => attempts(`throttle:${id % 900}`),
+  };
+  for (const [name, commandsOf] of Object.entries(floods)) {
+    test(`a stuck lock that is seldom tried is found among ${name}`, () => {
+      const traffic = warmedUp();
+      const { rig } = traffic;
+      for (let second = 0, id = 0; second < 80; second += 1) {
+        for (const end = id + 300; id < end; id += 1) rig.apply(...commandsOf(id).map(inDatabase0));
+        // Each attempt comes when the others have taken all the room that they can get.
+        if (second === 25) once(traffic, `set ${STUCK_KEY} crashed nx px 600000`);
+        else if (second > 25 && second % 10 === 5) rig.run(`set ${STUCK_KEY} rival-${second} nx`);
+        assert.ok(rig.collector.contended.all().length <= DATABASE_CONTENDED_LOCKS_MAX);
+        traffic.pass(1_000);
+      }
+
+      assert.equal(traffic.warnings, STUCK);
+    });
+  }
 
   test("a saturated lock is hot, and one that is mostly free is not", () => {
     const [hot, calm] = [warmedUp(), warmedUp()];

@@ -183,7 +183,7 @@ function* queuedCandidate(traffic: Traffic, key: string, termMs: number, waitMs:
 }
 
 /** Runs a request on a connection of its own, as PHP does. */
-function once(traffic: Traffic, ...commands: readonly string[]): void {
+export function once(traffic: Traffic, ...commands: readonly string[]): void {
   const client = traffic.connect();
   for (const command of commands) client.send(command);
   client.close();

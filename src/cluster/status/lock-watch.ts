@@ -91,7 +91,7 @@ export class LockWatch {
     const summary = this.#source.summary({ db, key });
     if (summary === null || this.#collector === null) return null;
     const nowMs = this.#context.clock.monotonicMs();
-    const lock = this.#collector.contended.find(db, key) ?? new ContendedLock(db, key, nowMs);
+    const lock = this.#collector.contended.find(db, key) ?? new ContendedLock(db, key, null, nowMs);
     lock.observe(summary, nowMs);
     if (lock.holder !== null) yield* this.#askAbout([lock]);
     return JSON.stringify(lock.report());

@@ -7,6 +7,7 @@ import { isLock, lockOf } from "./lock-facts.ts";
 import type { Waiter } from "./lock-records.ts";
 import { Place } from "./lock-records.ts";
 import type { LockSamples, SampleKind } from "./lock-samples.ts";
+import { heldSinceMs } from "./lock-summary.ts";
 
 interface Host {
   readonly nowMs: Millis;
@@ -54,9 +55,8 @@ export class LockSampler {
     sample.client = hold.client ?? "";
   }
 
-  refused({ db, key }: Key, owner: string): void {
-    const isHolder = this.#host.databaseIfInUse(db)?.get(key)?.value === owner;
-    this.samples.add("refused", db, key).owner = isHolder ? "" : owner;
+  refused(key: Key, owner: string): void {
+    this.#failed("refused", key, owner);
   }
 
   /** Call this after a SET without a condition. A script or WATCH may have checked one instead. */
@@ -84,8 +84,7 @@ export class LockSampler {
     const isSamePlace = (one: Waiter): boolean => one !== waiter && one.place === waiter.place;
     // The wait goes on if the owner has repeated its request.
     if (kind === "cancelled" && waiter.lock.queue?.of(waiter.owner).some(isSamePlace)) return;
-    if (kind !== "cancelled")
-      this.samples.add(kind === "rejected" ? "refused" : kind, lock.db, lock.key);
+    if (kind !== "cancelled") this.#failed(kind === "rejected" ? "refused" : kind, lock, "");
     this.waited(lock, waiter);
   }
 
@@ -114,5 +113,12 @@ export class LockSampler {
   ): void {
     if (this.samples.hasOutcomeSince(lengthBefore)) return;
     for (const key of keys.slice(0, MISSED_NAMES_MAX)) this.missed(db, key, args);
+  }
+
+  #failed(kind: SampleKind, { db, key }: Key, owner: string): void {
+    const item = this.#host.databaseIfInUse(db)?.get(key);
+    const sample = this.samples.add(kind, db, key);
+    sample.owner = item?.value === owner ? "" : owner;
+    sample.elapsedMs = item === undefined ? 0 : this.#host.nowMs - heldSinceMs(item);
   }
 }

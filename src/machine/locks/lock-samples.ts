@@ -37,7 +37,7 @@ export class LockSample {
   owner = "";
   /** The holder's client for `expired`, and the sender of a DEL. */
   client = "";
-  /** The age of the hold, or the length of the wait. */
+  /** The length of the wait for `waited`. Otherwise the age of the hold, which for a failed request is the oldest one. */
   elapsedMs: Millis = 0;
   /** The time from the grant to the end of the present lease, or 0 without a lease. */
   spanMs: Millis = 0;

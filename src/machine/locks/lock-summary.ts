@@ -50,11 +50,22 @@ export function lockSummary(
   };
 }
 
+/** Returns the time of the oldest hold's grant. */
+export function heldSinceMs(item: Item): Millis {
+  return (firstOf(item.content?.holds) ?? firstOf(lockOf(item)?.sharedHolders) ?? item).sinceMs;
+}
+
 /** The maps of holders are in the order of their grants, or of their rows after a restart. */
+function firstOf<Hold>(
+  holds: { values(): Iterator<Hold, undefined> } | null = null,
+): Hold | undefined {
+  return holds?.values().next().value;
+}
+
 function oldestHolder(item: Item, nowMs: Millis): HolderSummary {
   const lock = lockOf(item);
-  const [member] = item.content?.holds?.values() ?? [];
-  const [shared] = lock?.sharedHolders?.values() ?? [];
+  const member = firstOf(item.content?.holds);
+  const shared = firstOf(lock?.sharedHolders);
   const record = shared ?? lock?.exclusiveHolder ?? null;
   const hold = member ?? shared ?? item;
   const deadlineMs = shared?.deadlineMs ?? earlier(hold.deadlineMs, item.deadlineMs);
