@@ -1,6 +1,6 @@
 /** Counts the samples of the log entries that this node has proposed, by database and name pattern. */
 import type { Millis } from "../base/ids.ts";
-import type { LockSample } from "../machine/locks/lock-samples.ts";
+import type { LockSample, SampleKind } from "../machine/locks/lock-samples.ts";
 import { LockSamples } from "../machine/locks/lock-samples.ts";
 import { listingDatabase } from "../machine/namespace.ts";
 import type { ContendedLock } from "./contended-lock.ts";
@@ -8,6 +8,7 @@ import type { LockSource } from "./contended-locks.ts";
 import { ContendedLocks } from "./contended-locks.ts";
 import { TotalDurations } from "./durations.ts";
 import { ExpiredHolds } from "./expired-holds.ts";
+import { FinishedHolds } from "./finished-holds.ts";
 import { isLateDelete, rememberClient, weigh } from "./late-deletes.ts";
 import type { PatternRow } from "./pattern-row.ts";
 import { PatternTable } from "./pattern-table.ts";
@@ -30,6 +31,7 @@ export class LockCollector {
   readonly #configured: readonly string[];
   #table: PatternTable;
   readonly #expired = new ExpiredHolds();
+  readonly #finished = new FinishedHolds();
   #nowMs: Millis;
 
   /**
@@ -50,7 +52,11 @@ export class LockCollector {
   collect(): void {
     const { samples } = this;
     try {
-      for (let index = 0; index < samples.length; index += 1) this.#count(samples.at(index));
+      for (let index = 0; index < samples.length; index += 1) {
+        const sample = samples.at(index);
+        if (sample.kind === "shortened") index += this.#countShortening(index);
+        else this.#count(sample);
+      }
     } catch (thrown) {
       this.#fail(thrown);
     }
@@ -107,6 +113,19 @@ export class LockCollector {
     this.#onError(thrown);
   }
 
+  /** Returns the number of following samples that belong to the same write. A new value is no new hold here. */
+  #countShortening(index: number): number {
+    const { samples } = this;
+    const sample = samples.at(index);
+    const kindAt = (offset: number): SampleKind | null => {
+      const next = index + offset < samples.length ? samples.at(index + offset) : null;
+      return next?.key === sample.key ? next.kind : null;
+    };
+    if (kindAt(1) === "broken" && kindAt(2) === "written") return 0;
+    this.#count(sample);
+    return kindAt(1) === "renewed" ? 1 : kindAt(1) === "broken" && kindAt(2) === "acquired" ? 2 : 0;
+  }
+
   #count(sample: LockSample): void {
     const { kind, key, elapsedMs, spanMs } = sample;
     const db = listingDatabase(sample.db);
@@ -153,12 +172,7 @@ export class LockCollector {
         }
         return;
       case "expired":
-        tally.expired += 1;
-        this.#countEnd(row, sample, spanMs === 0 ? elapsedMs : Math.min(elapsedMs, spanMs));
-        this.#expired.add(db, key, sample.owner);
-        rememberClient(this.#expired, db, sample);
-        weigh(row, "expired");
-        row.addExample("expiring", key);
+        this.#countExpiry(row, sample);
         return;
       case "broken":
       case "lost":
@@ -175,6 +189,8 @@ export class LockCollector {
         return;
       case "shortened":
         tally.shortened += 1;
+        this.#finished.add(db, sample);
+        this.contended.find(db, key)?.ended(elapsedMs);
         return;
       case "missed":
         countLate(row, key);
@@ -188,8 +204,29 @@ export class LockCollector {
     }
   }
 
-  #follow({ db, pattern }: PatternRow, { key, elapsedMs }: LockSample): ContendedLock | null {
+  #countExpiry(row: PatternRow, sample: LockSample): void {
+    const { db, current: tally } = row;
+    const { key, elapsedMs, spanMs } = sample;
+    this.#expired.add(db, key, sample.owner);
+    const finishedMs = this.#finished.lengthOf(db, sample);
+    if (finishedMs !== undefined) {
+      tally.released += 1;
+      this.#countEnd(row, sample, finishedMs);
+      weigh(row, "released");
+      return;
+    }
+    tally.expired += 1;
+    this.#countEnd(row, sample, spanMs === 0 ? elapsedMs : Math.min(elapsedMs, spanMs));
+    rememberClient(this.#expired, db, sample);
+    weigh(row, "expired");
+    row.addExample("expiring", key);
+  }
+
+  /** Takes the sample of a failed request. A finished hold is meant to refuse it. */
+  #follow({ db, pattern }: PatternRow, sample: LockSample): ContendedLock | null {
+    if (this.#finished.lengthOf(db, sample) !== undefined) return null;
     const { contended } = this;
+    const { key, elapsedMs } = sample;
     return contended.find(db, key) ?? contended.admit({ db, key }, pattern, elapsedMs, this.#nowMs);
   }
 

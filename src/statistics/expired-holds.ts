@@ -39,7 +39,7 @@ export class ExpiredHolds {
   }
 }
 
-function hashOf(db: number, key: string, owner: string): number {
+export function hashOf(db: number, key: string, owner: string): number {
   const high = hashText(hashText(db + 1, key, 0x0100_0193), owner, 0x0100_0193);
   const low = hashText(hashText(db + 1, key, 0x5bd1_e995), owner, 0x5bd1_e995);
   return 1 + (high >>> 0) * 2 ** 20 + (low >>> 12);

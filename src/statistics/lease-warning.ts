@@ -37,11 +37,10 @@ export function isLeaseTooShort(warning: LeaseWarning | null): boolean {
   return warning === "late" || warning === "near-expiry";
 }
 
-/** Idempotency keys are seldom released. ShedLock ends a short job by shortening the lease, and releases after a long one. */
+/** Idempotency keys are seldom released. */
 function isNormallyReleased({ recent, hour }: Windows): boolean {
   const isMost = (released: number, grants: number): boolean =>
     released >= RELEASES_MIN && 2 * released >= grants;
-  if (2 * hour.shortened >= hour.expired) return false;
   return (
     isMost(hour.released, hour.grants) ||
     isMost(hour.released - recent.released, hour.grants - recent.grants)

@@ -26,7 +26,7 @@ export function usualHoldMs(hour: Tally, isKeptAlive: boolean): Millis | null {
   const { grants, released, holds } = hour;
   // The leaders of an election also resign a few times while their application is deployed.
   const [least, share] = isKeptAlive ? [10, 0.8] : [3, 1 / 3];
-  if (released < least || released < share * grants || 2 * hour.shortened > released) return null;
+  if (released < least || released < share * grants) return null;
   // The holds that expired or were broken are taken for the longest, so that one incident does not hide the next.
   return holds.quantileMs((0.99 * released) / holds.count);
 }

@@ -31,7 +31,7 @@ export class Tally implements TallyData {
   grants = 0;
   refused = 0;
   renewals = 0;
-  /** The leases that a write has cut short, as ShedLock does instead of a release. */
+  /** The leases that a write has cut short, as ShedLock does. If such a hold then expires, it counts as released. */
   shortened = 0;
   released = 0;
   expired = 0;

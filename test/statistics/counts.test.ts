@@ -262,14 +262,34 @@ suite("statistics/counts", (test) => {
   });
 
   for (const keep of ["pexpire KEY 200", "set KEY me xx px 200", "set KEY newer xx px 200"]) {
-    test(`ShedLock's mix of releases and ${keep} does not warn`, () => {
+    test(`a job that ends with ${keep} is released when its key expires`, () => {
       const rig = new StatisticsRig(0);
-      work(rig, 30, 400, "del KEY");
       work(rig, 5, 100, keep);
       rig.after(2_000);
+      assert.equal(rig.counts(), { grants: 5, shortened: 5, released: 5 });
+      assert.equal([rig.row().recent.holds.longestMs, rig.warning()], [300, null]);
 
-      assert.is(rig.row().recent.expired, 5);
-      assert.is(rig.warning(), null);
+      work(rig, 1, 1_001, null);
+      assert.is(rig.warning(), "expiring");
     });
   }
+
+  test("a holder that shortens its lease and then goes on has not finished", async () => {
+    const rig = await scripted();
+    for (const id of [1, 2, 3]) rig.run(`set job:${id} me nx px 9000`, `pexpire job:${id} 1000`);
+    rig.after(500).run("del job:1", "pexpire job:2 1000");
+    rig.after(2_000).lua(UNLOCK, ["job:3"], "me");
+
+    const ends = { released: 2, expired: 1, late: 1 };
+    assert.equal(rig.counts(), { grants: 3, renewals: 1, shortened: 3, ...ends });
+  });
+
+  test("a cache or a rate limiter that writes a shorter TTL releases nothing", async () => {
+    const rig = await scripted();
+    rig.run("set job:1 a nx px 9000", "set job:1 b px 1000", "set job:2 a nx px 9000");
+    rig.lua(`return redis.call("set", KEYS[1], "b", "px", 1000)`, ["job:2"]);
+    rig.after(2_000);
+
+    assert.equal(rig.counts(), { grants: 3, broken: 2, expired: 2 });
+  });
 });

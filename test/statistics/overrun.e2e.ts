@@ -26,7 +26,7 @@ const { LOCK_USER: user, LOCK_PASSWORD: password } = TENANT_LOGIN;
 const HEALTHY = [
   ...["order:*", "seat:*", "catalog:*", "price:*"],
   ...["invoice:*", "export:*", "user:*:mail"],
-  ...["file:*", "account:*", "basket:*"],
+  ...["file:*", "account:*", "basket:*", "job-lock:default:task*"],
 ];
 
 async function useRedlock(port: number): Promise<void> {
@@ -67,8 +67,7 @@ async function checkTop(agentPort: number): Promise<void> {
   );
   assert.equal(summary("report:*"), ["report:*", 3, 0, 3, 3]);
   assert.equal(summary("idempotency:*"), ["idempotency:*", 10, 0, 10, 0]);
-  assert.is(rows.find(({ pattern }) => pattern === "job-lock:default:task*")?.expired, 2);
-  assert.is(rows.length, HEALTHY.length + 3);
+  assert.is(rows.length, HEALTHY.length + 2);
   assert.equal((await top()).match(/^! .*/gm), [
     "! report:* of tenant orders: 3 holds expired while the owner was still working. Raise the lease or renew it.",
   ]);

@@ -10,9 +10,11 @@ import { word } from "./statistics-rig.ts";
 import {
   INCIDENTS,
   job,
+  JOB_KEY,
   MINUTE_MS,
   once,
   repeat,
+  scheduledJob,
   STUCK_KEY,
   Traffic,
   warmedUp,
@@ -25,6 +27,12 @@ const inDatabase0 = (line: string) => commandOf(line);
 const attempts = (key: string) =>
   ["a", "b", "c", "d", "e"].map((owner) => `set ${key} ${owner} nx px 600000`);
 const contended = (key: string) => [...attempts(key), `del ${key}`];
+
+/** Returns the warnings that have appeared at any time. */
+function warningsDuring(traffic: Traffic, minutes: number): string[] {
+  const samples = Array.from({ length: 6 * minutes }, () => traffic.pass(10_000).warnings);
+  return [...new Set(samples.flat())];
+}
 
 suite("statistics/stuck", (test) => {
   test("a crashed holder is named with its token and its closed connection, and never with its value", () => {
@@ -155,6 +163,19 @@ suite("statistics/stuck", (test) => {
       }
 
       assert.equal(traffic.warnings, STUCK);
+    });
+  }
+
+  for (const isOld of [false, true]) {
+    test(`a crashed job of ${isOld ? "an old" : "a new"} ShedLock is stuck, and no healthy run is`, () => {
+      const traffic = new Traffic();
+      const times = { everyMs: 30_000, atLeastMs: 80_000, atMostMs: 20 * MINUTE_MS };
+      traffic.start(scheduledJob(traffic, { ...times, isOld, crashingRun: 4 }));
+      assert.equal(warningsDuring(traffic, 6), []);
+      const { grants, released, expired, broken } = traffic.rig.row(JOB_KEY).hour;
+      assert.equal([grants, released, expired, broken], [4, 4, 0, 0]);
+
+      assert.equal(traffic.pass(3 * MINUTE_MS).warnings, [`${JOB_KEY} stuck`]);
     });
   }
 

@@ -189,11 +189,40 @@ export function once(traffic: Traffic, ...commands: readonly string[]): void {
   client.close();
 }
 
-function* every(ms: number, action: (round: number) => unknown): Program {
+export function* every(ms: number, action: (round: number) => unknown): Program {
   for (let round = 0; ; round += 1) {
     action(round);
     yield ms;
   }
+}
+
+export const JOB_KEY = "job-lock:default:sendInvoices";
+
+export interface Schedule {
+  readonly everyMs: number;
+  readonly atLeastMs: number;
+  readonly atMostMs: number;
+  /** ShedLock up to 6.6 ends a run with a new value. */
+  readonly isOld?: boolean;
+  /** The holder of this run dies. */
+  readonly crashingRun?: number;
+}
+
+/** Runs a job of 100 ms on two instances, as ShedLock does. They are deployed anew after each run. */
+export function scheduledJob(traffic: Traffic, schedule: Schedule, key = JOB_KEY): Program {
+  const { everyMs, atLeastMs, atMostMs, isOld = false, crashingRun } = schedule;
+  const value = () => `ADDED:${new Date(traffic.rig.nowMs).toISOString()}@host-${(owners += 1)}`;
+  let runs = 0;
+  function* instance(): Program {
+    const [client, owner] = [traffic.connect(), value()];
+    if (client.send(`set ${key} ${owner} nx px ${atMostMs}`) !== null && runs++ !== crashingRun) {
+      yield 100;
+      // The request takes a millisecond to arrive.
+      client.send(`set ${key} ${isOld ? value() : owner} xx px ${atLeastMs - 99}`);
+    }
+    client.close();
+  }
+  return every(everyMs, () => traffic.start(instance(), instance()));
 }
 
 /** Locks, elections, caches, idempotency keys and scheduled jobs, none of which has a problem. */

@@ -51,6 +51,7 @@ export class LockSampler {
     sample.elapsedMs = this.#host.nowMs - hold.sinceMs;
     sample.spanMs = deadlineMs === 0 ? 0 : deadlineMs - hold.sinceMs;
     if (kind !== "expired") return;
+    sample.deadlineMs = deadlineMs;
     sample.owner = owner;
     sample.client = hold.client ?? "";
   }
@@ -88,9 +89,15 @@ export class LockSampler {
     this.waited(lock, waiter);
   }
 
-  /** Call this before the deadline of a lock changes. */
-  leaseChanging({ db, key }: Key, beforeMs: Millis, afterMs: Millis): void {
-    if (afterMs !== 0 && afterMs < beforeMs) this.samples.add("shortened", db, key);
+  /** Call this before the deadline of a lock changes, and possibly its value. */
+  leaseChanging(item: Item, beforeMs: Millis, afterMs: Millis, value = item.value): void {
+    if (afterMs === 0 || beforeMs === 0 || afterMs >= beforeMs) return;
+    // A rate limiter's script rewrites its state with any TTL.
+    if (value !== item.value && this.#host.inScript) return;
+    const sample = this.samples.add("shortened", item.db, item.key);
+    sample.elapsedMs = this.#host.nowMs - item.sinceMs;
+    sample.spanMs = afterMs - item.sinceMs;
+    sample.deadlineMs = afterMs;
   }
 
   /** Notes a release or renewal that had no effect. Any of `names` may be its owner. */
@@ -120,5 +127,6 @@ export class LockSampler {
     const sample = this.samples.add(kind, db, key);
     sample.owner = item?.value === owner ? "" : owner;
     sample.elapsedMs = item === undefined ? 0 : this.#host.nowMs - heldSinceMs(item);
+    sample.deadlineMs = item?.deadlineMs ?? 0;
   }
 }

@@ -8,7 +8,7 @@ import { LOCK_SAMPLES_MAX } from "../../base/limits.ts";
 /**
  * - `written`: a SET without a condition has created or replaced a key, which is therefore no lock.
  * - `deleted-absent`, `deleted-foreign`: a DEL has found no key, or the lock of another client.
- * - `shortened`: a write has moved the end of a lease forward.
+ * - `shortened`: a write has moved the end of a lease forward. The samples of the write itself follow.
  * - `missed`: a request that may be a release or a renewal has named an owner that does not hold the lock.
  * - `waited`: a request has left the queue, with or without a grant.
  */
@@ -41,6 +41,8 @@ export class LockSample {
   elapsedMs: Millis = 0;
   /** The time from the grant to the end of the present lease, or 0 without a lease. */
   spanMs: Millis = 0;
+  /** The end of the lease in group time. Set only for `shortened`, `expired` and failed requests. */
+  deadlineMs: Millis = 0;
 }
 
 export class LockSamples {
