@@ -2,9 +2,9 @@
 import type { ClientIdentity } from "../base/identity/client-identity.ts";
 import type { Millis } from "../base/ids.ts";
 import type { HolderSummary, LockSummary } from "../machine/locks/lock-summary.ts";
-import type { LockWarning } from "./lock-warning.ts";
+import type { BlockingHold, LockWarning, PatternHistory } from "./lock-warning.ts";
 import { isHot, isStuck, sumOf, Traffic, usualHoldMs } from "./lock-warning.ts";
-import type { Tally } from "./tally.ts";
+import { exampleOf } from "./name-pattern.ts";
 
 /** A minute consists of five closed periods and the present one. */
 const PERIOD_MS: Millis = 10_000;
@@ -13,11 +13,10 @@ const CLOSED_PERIODS = 5;
 /** A hold blocks others once they have failed over this long. The instances of a scheduled job all try at once. */
 const BLOCKING_MS: Millis = 20_000;
 
-/** A hold stops blocking after this time without an attempt. It covers a job that is tried every few minutes. */
+/** A hold stops blocking after this time without an attempt, or after twice the longest pause between its attempts. */
 const QUIET_MS: Millis = 300_000;
 
 const REFUSALS_MIN = 3;
-const RETRIES_MIN = 5;
 
 /** An owner that has not retried for this long has given up. */
 const RETRY_MS_MAX: Millis = 15_000;
@@ -53,17 +52,20 @@ export interface LockReport {
 class Hold {
   holder: HolderSummary | null = null;
   refused = 0;
+  rivals = 0;
   wasQueued = false;
   firstBlockedAtMs = Infinity;
   lastBlockedAtMs = -Infinity;
+  longestPauseMs: Millis = 0;
   /** One refused owner, the time of its last attempt, and how often such an owner has come back. */
   poller = "";
   polledAtMs = -Infinity;
   retries = 0;
   writtenAtMs = -Infinity;
   closedAtMs: Millis | null = null;
-  /** The counts of the pattern on all nodes. */
-  hour: Tally | null = null;
+  /** True if no node knows the connection. A node with many short connections soon forgets the closed ones. */
+  isForgotten = false;
+  history: PatternHistory | null = null;
 }
 
 export class ContendedLock {
@@ -98,6 +100,7 @@ export class ContendedLock {
     this.#traffic.refused += 1;
     this.#blocked(nowMs, nowMs);
     if (owner === "") return;
+    hold.rivals += 1;
     this.#traffic.rivals += 1;
     if (owner === hold.poller) hold.retries += 1;
     else if (nowMs - hold.polledAtMs <= RETRY_MS_MAX || owner.length > OWNER_BYTES_MAX) return;
@@ -144,12 +147,20 @@ export class ContendedLock {
   }
 
   /** Takes what all nodes know about the pattern and about the connection of the holder with this token. */
-  learn(token: string, hour: Tally, connection: ConnectionState, nowMs: Millis): void {
+  learn(
+    token: string,
+    history: PatternHistory,
+    connection: ConnectionState | "forgotten",
+    nowMs: Millis,
+  ): void {
     const hold = this.#hold;
     if (hold.holder?.token !== token) return;
+    hold.isForgotten = connection === "forgotten";
+    if (connection === "open") hold.closedAtMs = null;
+    else if (typeof connection === "number") hold.closedAtMs = nowMs - connection;
     // If the pattern has only this lock, its counts end an hour after the lock has become stuck.
-    if (this.#usualMs === null || usualHoldMs(hour, this.#isKeptAlive) !== null) hold.hour = hour;
-    if (connection !== null) hold.closedAtMs = connection === "open" ? null : nowMs - connection;
+    if (this.#usualMs(hold.history) === null || this.#usualMs(history) !== null)
+      hold.history = history;
   }
 
   get holder(): HolderSummary | null {
@@ -164,24 +175,25 @@ export class ContendedLock {
   }
 
   get isQuiet(): boolean {
-    return this.#nowMs - this.#hold.lastBlockedAtMs > QUIET_MS;
+    const { lastBlockedAtMs, longestPauseMs } = this.#hold;
+    return this.#nowMs - lastBlockedAtMs > Math.max(QUIET_MS, 2 * longestPauseMs);
   }
 
-  get isOver(): boolean {
+  /** True if no request has failed or waited lately. */
+  get isDormant(): boolean {
     const isBlocking = this.holder !== null && !this.isQuiet;
     return !isBlocking && this.#waiters === 0 && this.#lastMinute("refused") === 0;
   }
 
+  /** A dormant hold that has refused a request is still followed, because a job may be tried only once a day. */
+  get isOver(): boolean {
+    return this.isDormant && (this.holder === null || this.#hold.refused === 0);
+  }
+
   get warning(): LockWarning | null {
-    const { holder, hour, wasQueued, retries } = this.#hold;
-    if (holder !== null && this.blockedMs >= BLOCKING_MS) {
-      const hold = {
-        heldMs: holder.heldMs,
-        isClosed: this.#closedAgoMs !== null,
-        isAwaited: wasQueued || retries >= RETRIES_MIN,
-      };
-      if (isStuck(hold, this.#usualMs, hour)) return "stuck";
-    }
+    const { holder, history } = this.#hold;
+    const isBlocking = holder !== null && history !== null && this.blockedMs >= BLOCKING_MS;
+    if (isBlocking && isStuck(this.#describe(holder), history)) return "stuck";
     const periods = this.#closedPeriods;
     const isWhole = periods.length === CLOSED_PERIODS;
     return isWhole && isHot(periods, CLOSED_PERIODS * PERIOD_MS) ? "hot" : null;
@@ -198,7 +210,7 @@ export class ContendedLock {
       refusedLastMinute: this.#lastMinute("refused"),
       releasedLastMinute: this.#lastMinute("released"),
       waiters: this.#waiters,
-      usualHoldMs: this.#usualMs,
+      usualHoldMs: this.#usualMs(this.#hold.history),
       holder: holder && {
         token: holder.token,
         client: holder.client,
@@ -212,6 +224,8 @@ export class ContendedLock {
 
   #blocked(fromMs: Millis, untilMs: Millis): void {
     const hold = this.#hold;
+    if (hold.lastBlockedAtMs > -Infinity)
+      hold.longestPauseMs = Math.max(hold.longestPauseMs, fromMs - hold.lastBlockedAtMs);
     hold.firstBlockedAtMs = Math.min(hold.firstBlockedAtMs, fromMs);
     hold.lastBlockedAtMs = untilMs;
   }
@@ -220,9 +234,9 @@ export class ContendedLock {
     return this.#traffic[name] + sumOf(this.#closedPeriods, name);
   }
 
-  get #usualMs(): Millis | null {
-    const { hour } = this.#hold;
-    return hour && usualHoldMs(hour, this.#isKeptAlive);
+  #usualMs(history: PatternHistory | null): Millis | null {
+    const { holder } = this;
+    return holder && history && usualHoldMs(this.#describe(holder), history);
   }
 
   /** Null also if the holder has renewed since, as it may on another connection of its pool. */
@@ -232,11 +246,20 @@ export class ContendedLock {
     return closedAtMs + SLACK_MS < writtenAtMs ? null : Math.max(0, this.#nowMs - closedAtMs);
   }
 
-  /** True if the client renews the hold or is bound to it, as the leader of an election does. */
-  get #isKeptAlive(): boolean {
-    const { holder, writtenAtMs } = this.#hold;
-    if (holder === null || this.#closedAgoMs !== null) return false;
-    return holder.isBound || writtenAtMs > this.#nowMs - holder.heldMs + SLACK_MS;
+  #describe(holder: HolderSummary): BlockingHold {
+    const { writtenAtMs, isForgotten, wasQueued, rivals, retries } = this.#hold;
+    const isRenewed = holder.isBound || writtenAtMs > this.#nowMs - holder.heldMs + SLACK_MS;
+    const isGone = this.#closedAgoMs !== null || (isForgotten && !isRenewed);
+    const hasFixedName = this.pattern !== null && exampleOf(this.pattern, "") === this.key;
+    return {
+      holder,
+      isGone,
+      isKeptAlive: isRenewed && !isGone,
+      wasQueued,
+      rivals,
+      retries,
+      hasFixedName,
+    };
   }
 }
 

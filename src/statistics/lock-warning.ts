@@ -3,6 +3,7 @@
  * time, so a hold is judged by what is usual for its pattern.
  */
 import type { Millis } from "../base/ids.ts";
+import type { HolderSummary } from "../machine/locks/lock-summary.ts";
 import type { Tally } from "./tally.ts";
 
 export const LOCK_WARNINGS = ["stuck", "hot"] as const;
@@ -12,32 +13,74 @@ export type LockWarning = (typeof LOCK_WARNINGS)[number];
 /** Longer than the default leases of lock libraries, which repair a crash without an operator. */
 const STUCK_MS_MIN: Millis = 45_000;
 
-/** What is known of a hold that keeps others waiting. */
+/** A pattern with more grants per hour is judged by its last hour alone. */
+const RARE_GRANTS_MAX = 20;
+
+/** The duplicates of a request come fewer times than this. */
+const ATTEMPTS_MIN = 5;
+
+/** The counts of a pattern on all nodes. */
+export interface PatternHistory {
+  readonly hour: Tally;
+  /** Since the pattern was last idle for an hour. It is complete only if {@link isRare}. */
+  readonly total: Tally;
+}
+
+/** A hold that keeps others waiting. */
 export interface BlockingHold {
-  readonly heldMs: Millis;
+  readonly holder: HolderSummary;
   /** True if its connection has closed since its last renewal. */
-  readonly isClosed: boolean;
-  /** True if a client has queued or keeps retrying, which the duplicates of a request do not. */
-  readonly isAwaited: boolean;
+  readonly isGone: boolean;
+  /** True if the client renews the hold or is bound to it, as the leader of an election does. */
+  readonly isKeptAlive: boolean;
+  readonly wasQueued: boolean;
+  /** The refusals of a value other than the holder's. */
+  readonly rivals: number;
+  /** How often a refused owner has come back. */
+  readonly retries: number;
+  /** True if the pattern has no wildcard. */
+  readonly hasFixedName: boolean;
+}
+
+export function isRare(hour: Tally): boolean {
+  return hour.grants <= RARE_GRANTS_MAX;
 }
 
 /** Returns the 99th percentile of the released holds, or null unless the pattern's locks are normally released. */
-export function usualHoldMs(hour: Tally, isKeptAlive: boolean): Millis | null {
-  const { grants, released, holds } = hour;
+export function usualHoldMs(hold: BlockingHold, { hour, total }: PatternHistory): Millis | null {
   // The leaders of an election also resign a few times while their application is deployed.
-  const [least, share] = isKeptAlive ? [10, 0.8] : [3, 1 / 3];
+  if (hold.isKeptAlive) return releasedHoldMs(hour, 10, 0.8);
+  const usualMs = releasedHoldMs(hour, 3, 1 / 3);
+  if (usualMs !== null || !hold.isGone || !isRare(hour)) return usualMs;
+  return releasedHoldMs(total, isEndless(hold) ? 1 : 3, 1 / 3);
+}
+
+function releasedHoldMs(
+  { grants, released, holds }: Tally,
+  least: number,
+  share: number,
+): Millis | null {
   if (released < least || released < share * grants) return null;
   // The holds that expired or were broken are taken for the longest, so that one incident does not hide the next.
   return holds.quantileMs((0.99 * released) / holds.count);
 }
 
-export function isStuck(hold: BlockingHold, usualMs: Millis | null, hour: Tally | null): boolean {
-  const { heldMs, isClosed, isAwaited } = hold;
-  if (heldMs < STUCK_MS_MIN) return false;
-  if (usualMs !== null) return heldMs > (isClosed ? 2 : 5) * usualMs;
+export function isStuck(hold: BlockingHold, history: PatternHistory): boolean {
+  const { holder, isGone, wasQueued, retries, rivals, hasFixedName } = hold;
+  if (holder.heldMs < STUCK_MS_MIN) return false;
+  const usualMs = usualHoldMs(hold, history);
+  if (usualMs !== null) return holder.heldMs > (isGone ? 2 : 5) * usualMs;
   // A rarely used lock has no usual hold. A pattern with many holds and few releases is meant to outlive its clients.
-  const isRare = hour !== null && hour.grants <= 20 && hour.expired + hour.broken < 3;
-  return isRare && isClosed && isAwaited;
+  const { hour } = history;
+  if (!isGone || !isRare(hour) || hour.expired + hour.broken >= 3) return false;
+  if (wasQueued || retries >= ATTEMPTS_MIN) return true;
+  // Each caller may have a new owner. So do the duplicates of a request, but their keys have an ID or a TTL.
+  return isEndless(hold) && hasFixedName && rivals >= ATTEMPTS_MIN;
+}
+
+/** True if the key was taken like a lock, and nothing but a release ends its hold. */
+function isEndless({ holder }: BlockingHold): boolean {
+  return holder.remainingMs === null && !holder.isPlain;
 }
 
 /** What has happened to one lock in a period. */

@@ -62,7 +62,9 @@ export type CollectorView = Pick<
 /** Returns a node's rows of one database. A contended lock is listed even if its pattern has no counts. */
 export function countsOf(collector: CollectorView, db: number): PatternCounts[] {
   const locks = new Map<string | null, LockReport[]>();
-  const reports = collector.contended.of(db).map((lock) => lock.report());
+  const reports = collector.contended
+    .of(db)
+    .flatMap((lock) => (lock.isDormant ? [] : lock.report()));
   for (const report of reports.filter(isWorthShowing).sort(worstFirst)) {
     const pattern = collector.patternOf(db, report.key);
     locks.set(pattern, [...(locks.get(pattern) ?? []), report].slice(0, WORST_LOCKS_MAX));

@@ -1,13 +1,18 @@
 /** Which locks are reported as stuck or hot, in virtual time. */
 // runner: slow
 import * as assert from "uvu/assert";
-import { DATABASE_CONTENDED_LOCKS_MAX, DATABASES } from "../../src/base/limits.ts";
+import {
+  CLOSED_CONNECTIONS_KEPT,
+  DATABASE_CONTENDED_LOCKS_MAX,
+  DATABASES,
+} from "../../src/base/limits.ts";
 import { encodeReport } from "../../src/statistics/report.ts";
 import { commandOf } from "../machine/locks/command-rig.ts";
 import { SHARED } from "../machine/locks/lock-rig.ts";
 import { suite } from "../support/suite.ts";
 import { word } from "./statistics-rig.ts";
 import {
+  every,
   INCIDENTS,
   job,
   JOB_KEY,
@@ -21,7 +26,8 @@ import {
 } from "./traffic.ts";
 
 const STUCK = [`${STUCK_KEY} stuck`];
-const HOUR = { ttlMs: 60 * MINUTE_MS, waitMs: 60 * MINUTE_MS };
+const HOUR_MS = 60 * MINUTE_MS;
+const HOUR = { ttlMs: HOUR_MS, waitMs: HOUR_MS };
 
 const inDatabase0 = (line: string) => commandOf(line);
 const attempts = (key: string) =>
@@ -178,6 +184,54 @@ suite("statistics/stuck", (test) => {
       assert.equal(traffic.pass(3 * MINUTE_MS).warnings, [`${JOB_KEY} stuck`]);
     });
   }
+
+  test("a crashed job that runs twice an hour is stuck from its first skipped run on", () => {
+    const traffic = new Traffic();
+    const times = { everyMs: HOUR_MS / 2, atLeastMs: 30_000, atMostMs: 9 * HOUR_MS };
+    traffic.start(scheduledJob(traffic, { ...times, crashingRun: 3 }));
+    assert.equal(traffic.pass(2 * HOUR_MS - MINUTE_MS).warnings, []);
+
+    for (const minutes of [2, 20])
+      assert.equal(traffic.pass(minutes * MINUTE_MS).warnings, [`${JOB_KEY} stuck`]);
+  });
+
+  for (const pauseMs of [10_000, 6 * MINUTE_MS]) {
+    test(`a lock without a lease is stuck if a new owner is refused every ${pauseMs} ms, until that stops`, () => {
+      const traffic = new Traffic();
+      for (let caller = 0; caller <= 5; caller += 1) {
+        assert.equal(traffic.warnings, []);
+        once(traffic, `setnx unique:Export owner-${caller}`);
+        traffic.pass(pauseMs);
+      }
+
+      assert.equal(traffic.warnings, ["unique:Export stuck"]);
+      assert.equal(traffic.pass(7 * MINUTE_MS).locks, []);
+    });
+  }
+
+  test("a key without a TTL is not stuck if it may be an idempotency key, a flag or a setting", () => {
+    const traffic = new Traffic();
+    once(traffic, "setnx released:1 me", "del released:1");
+    once(traffic, "set mode a nx px 1");
+    once(traffic.pass(1_000), "set mode b");
+    traffic.start(
+      every(10_000, (round) => {
+        once(traffic, `setnx request:7 id-${round}`, "setnx migrated 1", `setnx mode m${round}`);
+        once(traffic, `set digest id-${round} nx px 600000`, `setnx released:2 id-${round}`);
+      }),
+    );
+
+    assert.equal(warningsDuring(traffic, 3), ["released:2 stuck"]);
+  });
+
+  test("a holder whose closed connection has been forgotten among many others has gone", () => {
+    const traffic = new Traffic();
+    INCIDENTS.crashed(traffic);
+    for (let count = 0; count <= 2 * CLOSED_CONNECTIONS_KEPT; count += 1) traffic.connect().close();
+
+    assert.equal(traffic.pass(MINUTE_MS).warnings, STUCK);
+    assert.is(traffic.locks[0]?.holder?.closedAgoMs, null);
+  });
 
   test("a saturated lock is hot, and one that is mostly free is not", () => {
     const [hot, calm] = [warmedUp(), warmedUp()];

@@ -10,6 +10,7 @@ import type { LockCollector } from "../../statistics/collector.ts";
 import type { ConnectionState, LockReport } from "../../statistics/contended-lock.ts";
 import { ContendedLock } from "../../statistics/contended-lock.ts";
 import type { LockName, LockSource } from "../../statistics/contended-locks.ts";
+import { isRare } from "../../statistics/lock-warning.ts";
 import type { TallyData } from "../../statistics/tally.ts";
 import { Tally } from "../../statistics/tally.ts";
 import type { AskNode } from "../admin-request.ts";
@@ -33,6 +34,8 @@ interface Question extends LockName {
 
 interface Facts {
   readonly hour: TallyData | null;
+  /** Left out unless the pattern is rarely used, and by release 0.15. */
+  readonly total?: TallyData | undefined;
   readonly connection: ConnectionState;
 }
 
@@ -79,10 +82,12 @@ export class LockWatch {
 
   /** Returns this node's answers to a list of questions. */
   facts(questions: string): Reply {
-    const answer = ({ db, key, address }: Question): Facts => ({
-      hour: this.#collector?.rowOf(db, key)?.hour() ?? null,
-      connection: this.connectionOf(address),
-    });
+    const answer = ({ db, key, address }: Question): Facts => {
+      const row = this.#collector?.rowOf(db, key);
+      const hour = row?.hour() ?? null;
+      const total = hour !== null && isRare(hour) ? row?.total() : undefined;
+      return { hour, total, connection: this.connectionOf(address) };
+    };
     return JSON.stringify((JSON.parse(questions) as Question[]).map(answer));
   }
 
@@ -113,12 +118,11 @@ export class LockWatch {
   *#askAbout(locks: readonly ContendedLock[]): Task {
     const { self, members, scheduler, clock } = this.#context;
     const holders = locks.map(({ holder }) => holder);
-    const questions = JSON.stringify(
-      locks.map(({ db, key, holder }): Question => {
-        const { address, name } = describeClient(holder?.client ?? "");
-        return { db, key, address: name === IMPORT_CLIENT_NAME ? "" : address };
-      }),
-    );
+    const asked = locks.map(({ db, key, holder }): Question => {
+      const { address, name } = describeClient(holder?.client ?? "");
+      return { db, key, address: name === IMPORT_CLIENT_NAME ? "" : address };
+    });
+    const questions = JSON.stringify(asked);
     const peers = members.filter(({ id }) => id !== self);
     const askedAtMs = clock.monotonicMs();
     const own = this.facts(questions);
@@ -131,9 +135,16 @@ export class LockWatch {
     );
     for (const [index, lock] of locks.entries()) {
       const facts = answers.flatMap((answer) => answer[index] ?? []);
-      const hour = facts.reduce((sum, one) => (one.hour ? sum.add(one.hour) : sum), new Tally());
+      const history = { hour: new Tally(), total: new Tally() };
+      for (const { hour, total } of facts) {
+        if (hour === null) continue;
+        history.hour.add(hour);
+        history.total.add(total ?? hour);
+      }
+      const isComplete = facts.length > peers.length && asked[index]?.address !== "";
+      const connection = combined(facts) ?? (isComplete ? "forgotten" : null);
       lock.askedAtMs = askedAtMs;
-      lock.learn(holders[index]?.token ?? "", hour, combined(facts), askedAtMs);
+      lock.learn(holders[index]?.token ?? "", history, connection, askedAtMs);
     }
   }
 }

@@ -20,6 +20,8 @@ export interface HolderSummary {
   readonly remainingMs: Millis | null;
   /** True if the hold ends with its session, which may have moved to another connection. */
   readonly isBound: boolean;
+  /** True if the key was written without a condition, as a setting or a cache entry is. */
+  readonly isPlain: boolean;
   /** The other holders that a break without a token would also remove. Hash fields with TTLs are independent locks. */
   readonly sharers: number;
 }
@@ -77,6 +79,7 @@ function oldestHolder(item: Item, nowMs: Millis): HolderSummary {
     deadlineMs,
     remainingMs: deadlineMs === 0 ? null : Math.max(0, deadlineMs - nowMs),
     isBound: record?.bind === true,
+    isPlain: item.isPlain,
     sharers: item.content?.leases ? 0 : holderCount(item) - 1,
   };
 }
