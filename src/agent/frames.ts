@@ -29,6 +29,9 @@ export const LEAST_REVISION = 5;
 
 export const LATEST_REVISION = 6;
 
+/** The first revision with {@link OpenFrame.application}. */
+export const APPLICATION_REVISION = 6;
+
 /** The application's logins in one report, and the size of each. A node accepts a report without a login. */
 export const CLIENT_LOGINS_MAX = 16;
 export const CLIENT_LOGIN_BYTES_MAX = 1024;
@@ -100,6 +103,8 @@ export interface OpenFrame extends OnStream {
   readonly history: StreamHistory;
   /** Present if a node without room should close the stream as `full`, instead of returning an error. */
   readonly mayOverflow?: true;
+  /** The user whom a login without a user name may mean. It grants nothing without that user's password. */
+  readonly application?: string;
 }
 
 /** The history of a stream on its earlier links. */
@@ -449,7 +454,9 @@ function writeOpen(writer: ByteWriter, frame: OpenFrame): void {
   writer.varint(frame.history.attempt);
   // An unused field.
   writer.varint(0);
-  if (frame.mayOverflow === true) writer.u8(1);
+  if (frame.mayOverflow === true || frame.application !== undefined)
+    writer.u8(Number(frame.mayOverflow === true));
+  if (frame.application !== undefined) writer.text(frame.application);
 }
 
 function writeLogin(writer: ByteWriter, login: Login | null): void {
@@ -599,11 +606,12 @@ function readOpen(reader: ByteReader, handle: number): OpenFrame | null {
   // An unused field.
   reader.varint();
   const mayOverflow = reader.remaining > 0 && readFlag(reader);
+  const application = reader.remaining > 0 && { application: reader.text() };
   // Offsets must remain exact integers while the stream grows.
   const isOrdered = restart <= answered && answered <= resentThrough && resentThrough <= 2 ** 52;
   const fits = id.length === STREAM_ID_BYTES && port <= PORT_MAX && state.length <= STATE_BYTES_MAX;
   if (!isOrdered || !fits) return null;
-  return mayOverflow ? { ...frame, mayOverflow } : frame;
+  return { ...frame, ...(mayOverflow && { mayOverflow }), ...application };
 }
 
 function readNodeFrame(reader: ByteReader): NodeFrame | null {

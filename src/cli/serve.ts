@@ -59,6 +59,8 @@ export function loadNodeConfiguration(argv: readonly string[]): Configuration {
     throw new UsageError(
       `${configFile} sets cluster-identity, which is for agents; use cluster-id`,
     );
+  if (client.application !== undefined)
+    throw new UsageError(`${configFile} sets application, which is for agents`);
   if (history.some(needsLauncher)) {
     throw new UsageError(
       "--history embedded works only with paxlock local (for one node, add --nodes 1); otherwise give a postgres:// URL",

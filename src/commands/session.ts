@@ -7,6 +7,13 @@ import type { CommandMetadata } from "./metadata.ts";
 /** The kind of Redis server that a client port emulates. */
 export type ListenerKind = "plain" | "redlock" | "sentinel" | "cluster";
 
+/** The application that an agent serves. */
+export interface Application {
+  readonly user: string;
+  /** True if the agent has named it. Otherwise it is the user of the agent's own login. */
+  readonly isDeclared: boolean;
+}
+
 export interface Session {
   readonly id: number;
   readonly address: string;
@@ -34,6 +41,8 @@ export interface Session {
   authenticated: boolean;
   /** Called after each successful login. */
   readonly onLogin?: ((user: string, password: string) => void) | null;
+  /** Returns the application whose agent carries the connection, or null. */
+  readonly application?: (() => Application | null) | null;
   /** The database of the tenant whose user has last failed to log in, or 0. The error counts for that tenant. */
   refusedLoginDb?: number;
   /** The user's permissions, or null if the user is unrestricted. */

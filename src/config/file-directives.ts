@@ -16,6 +16,8 @@ export interface ClientDefaults {
   readonly metricsAddress?: string;
   /** The default of the agent's `--cluster-identity`. */
   readonly clusterIdentity?: string;
+  /** The default of the agent's `--application`. */
+  readonly application?: string;
 }
 
 export const NO_CLIENT_DEFAULTS: ClientDefaults = { address: "", user: "" };
@@ -40,6 +42,7 @@ export const DIRECTIVE_NAMES: readonly string[] = [
   "allow-remote",
   "metrics-address",
   "cluster-identity",
+  "application",
 ];
 
 const PATH_BASES: readonly string[] = ["config-file", "working-directory"];
@@ -67,6 +70,7 @@ export function takeDirectives(lines: readonly FileLine[]): FileDirectives {
     }
     if (name === "cluster-identity" && !isIdentity(value))
       return bad(`must set ${name} to the ${IDENTITY_DIGITS} digits that PAXOS.IDENTITY returns`);
+    if (name === "application" && values.length > 1) return bad(`gives ${name} several values`);
     if (name === "unixsocket" && values.length > 1) {
       return bad(`gives ${name} several values; quote a path that contains spaces`);
     }
@@ -74,6 +78,7 @@ export function takeDirectives(lines: readonly FileLine[]): FileDirectives {
   }
   const metricsAddress = found.get("metrics-address");
   const clusterIdentity = found.get("cluster-identity");
+  const application = found.get("application");
   const unixSocket = found.get("unixsocket");
   return {
     ok: true,
@@ -82,6 +87,7 @@ export function takeDirectives(lines: readonly FileLine[]): FileDirectives {
       user: found.get("user") ?? "",
       ...(metricsAddress !== undefined && { metricsAddress }),
       ...(clusterIdentity !== undefined && { clusterIdentity }),
+      ...(application !== undefined && { application }),
       ...(found.get("follow-nodes")?.toLowerCase() === "yes" && { followsNodes: true }),
       ...(unixSocket !== undefined && { unixSocket }),
       ...(found.get("allow-remote")?.toLowerCase() === "yes" && { allowsRemote: true }),

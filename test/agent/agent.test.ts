@@ -253,6 +253,14 @@ suite("agent: switching", (test) => {
 
     assert.equal(used, [logins[0], logins[1], logins[1]]);
   });
+
+  test("a stream names its application only to a node that knows the field", () => {
+    const named = [5, 6].map((revision) => {
+      const { agent } = started((node) => (node.revision = revision));
+      return agent.node.opened.map(({ application }) => application);
+    });
+    assert.equal(named, [[undefined], ["shop"]]);
+  });
 });
 
 suite("agent: unusable nodes", (test) => {

@@ -296,6 +296,7 @@ export class VirtualAgent {
       options.addresses ?? cluster.nodes.map(({ address }) => address),
       {
         ...{ clock, scheduler: this.process.scheduler(clock), login: () => this.login },
+        application: () => "shop",
         dial: (address, events, ip) =>
           (address === BALANCER ? cluster.balance() : cluster.node(address)).accept(
             this.process,

@@ -70,6 +70,21 @@ const agentFrame: fc.Arbitrary<AgentFrame> = fc.oneof(
     history,
     mayOverflow: kind(true),
   }),
+  fc.constantFrom<{ mayOverflow?: true }>({}, { mayOverflow: true }).chain((overflow) =>
+    fc
+      .record({
+        ...{ kind: kind("open"), handle: number, id: textOf(16), port: kind(0), login: kind(null) },
+        ...{
+          state: bytes,
+          cursor: bytes,
+          restart: kind(0),
+          answered: kind(0),
+          resentThrough: number,
+        },
+        ...{ history, application: textOf() },
+      })
+      .map((frame) => ({ ...frame, ...overflow })),
+  ),
 );
 
 const nodeFrame: fc.Arbitrary<NodeFrame> = fc.oneof(

@@ -91,46 +91,52 @@ suite(
       await withPaxlockCluster({ root }, async (cluster) => {
         await untilLevel(cluster, LAST_RELEASE.featureLevel);
         const nodes = cluster.ids.map((id) => `127.0.0.1:${cluster.clientPort(id)}`);
-        await withAgents([{ nodes, root }, { nodes }], async (agents) => {
-          const applications = [
-            ...agents.map(({ port }) => new Redis({ host: "127.0.0.1", port, db: 3 })),
-            ...[released, current].map(
-              (build) => new Redis({ Connector: build.agentConnector(nodes), db: 3 }),
-            ),
-          ].map(
-            (redis, index) =>
-              new Application(
-                `${index % 2 === 0 ? "old" : "new"} ${index < 2 ? "agent" : "connector"}`,
-                redis,
+        await withAgents(
+          [
+            { nodes, root },
+            { nodes, args: ["--application", "shop"] },
+          ],
+          async (agents) => {
+            const applications = [
+              ...agents.map(({ port }) => new Redis({ host: "127.0.0.1", port, db: 3 })),
+              ...[released, current].map(
+                (build) => new Redis({ Connector: build.agentConnector(nodes), db: 3 }),
               ),
-          );
-          const check = async (work: Promise<unknown>): Promise<void> => {
-            await Promise.all(applications.map(async (each) => each.countDuring(work)));
-            for (const each of applications) await each.wait();
-          };
-          const upgrade = async (action: string): Promise<unknown> =>
-            taken(await cluster.node(1).client(), "PAXOS.UPGRADE", action);
-          const restartAll = async (build: URL): Promise<void> => {
-            for (const id of cluster.ids) {
-              await check(
-                cluster
-                  .node(id)
-                  .restart(build)
-                  .then(async () => Promise.all([cluster.untilWell(), sleep(RELINK_MS)])),
-              );
+            ].map(
+              (redis, index) =>
+                new Application(
+                  `${index % 2 === 0 ? "old" : "new"} ${index < 2 ? "agent" : "connector"}`,
+                  redis,
+                ),
+            );
+            const check = async (work: Promise<unknown>): Promise<void> => {
+              await Promise.all(applications.map(async (each) => each.countDuring(work)));
+              for (const each of applications) await each.wait();
+            };
+            const upgrade = async (action: string): Promise<unknown> =>
+              taken(await cluster.node(1).client(), "PAXOS.UPGRADE", action);
+            const restartAll = async (build: URL): Promise<void> => {
+              for (const id of cluster.ids) {
+                await check(
+                  cluster
+                    .node(id)
+                    .restart(build)
+                    .then(async () => Promise.all([cluster.untilWell(), sleep(RELINK_MS)])),
+                );
+              }
+            };
+            try {
+              await check(Promise.resolve());
+              await upgrade("HOLD");
+              for (const build of [THIS_BUILD, root, THIS_BUILD]) await restartAll(build);
+              await check(upgrade("CONFIRM"));
+              await check(untilLevel(cluster, FEATURE_LEVEL));
+              await restartAll(THIS_BUILD);
+            } finally {
+              for (const each of applications) each.close();
             }
-          };
-          try {
-            await check(Promise.resolve());
-            await upgrade("HOLD");
-            for (const build of [THIS_BUILD, root, THIS_BUILD]) await restartAll(build);
-            await check(upgrade("CONFIRM"));
-            await check(untilLevel(cluster, FEATURE_LEVEL));
-            await restartAll(THIS_BUILD);
-          } finally {
-            for (const each of applications) each.close();
-          }
-        });
+          },
+        );
       });
     });
   },

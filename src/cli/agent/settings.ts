@@ -26,6 +26,8 @@ export interface Access {
   /** The configured identity of the cluster, or an empty string. */
   readonly identity: string;
   readonly login: Login | null;
+  /** The user whom a login without a user name may mean, as a byte string, or null. */
+  readonly application: string | null;
   /** Has a prepared context, so that a dial does not parse the certificates again. */
   readonly tls: ConnectionOptions | undefined;
   readonly certificates: OwnCertificates;
@@ -142,6 +144,7 @@ function accessOf(options: SplitOptions, configuration: Configuration): Access {
     identity: configuredIdentity(options, configuration),
     addresses: [...new Set(endpoints.map(formatEndpoint))],
     login: loginOf(target),
+    application: applicationOf(options, configuration),
     tls: tls === undefined ? undefined : { secureContext: createSecureContext(tls), ...verified },
     certificates: { chain: certificatesIn(tls?.cert), authorities: certificatesIn(tls?.ca) },
   };
@@ -149,6 +152,13 @@ function accessOf(options: SplitOptions, configuration: Configuration): Access {
 
 function certificatesIn(pem: ConnectionOptions["ca"]): X509Certificate[] {
   return typeof pem === "string" ? parseCertificates(pem) : [];
+}
+
+function applicationOf({ own }: SplitOptions, { client }: Configuration): string | null {
+  const name = own.get("application") ?? client.application;
+  if (name === "" || name === "default")
+    throw new UsageError("application needs the name of a user other than default");
+  return name === undefined ? null : toBytes(name);
 }
 
 function loginOf({ user, userMayBePassword, password }: Target): Login | null {

@@ -53,6 +53,12 @@ export const AGENT_COMMAND = {
     },
     { ...USER_OPTION, default: "none, or the default user if a password is given" },
     {
+      name: "application",
+      placeholder: "user",
+      meaning: "A client that sends this user's password without a user name logs in as this user.",
+      default: "application in the --config file, or else --user",
+    },
+    {
       name: "unixsocket",
       placeholder: "path",
       meaning: "Listens on this Unix socket instead of a port. The umask sets its permissions.",

@@ -81,7 +81,7 @@ ${installChecks(`/etc/${unit}`, AGENT_CONF)}
 unit=${unit}
 units=/etc/systemd/system
 
-paxlock help agent | grep -q ${IDENTITY_DIRECTIVE} || fail "upgrade paxlock on this machine to 0.14.0 or later"
+paxlock help agent | grep -q -e --application || fail "upgrade paxlock on this machine to 0.16.0 or later"
 addresses=$(paxlock agent --config ${AGENT_CONF} --check-install $target)
 socket=$(echo "$addresses" | sed 's/%/%%/g; s/^/ListenStream=/' |
   sed -e '/^ListenStream=/d' -e '/^\\[Socket]/r /dev/stdin' $unit.socket)

@@ -131,7 +131,10 @@ export function agentConfiguration(
 user ${name}
 requirepass-file password`
     : `# The application logs in itself, with the URL in the file "${URL_FILE}". If you set user and
-# requirepass-file here, every process that can reach the port or socket gets that login.`;
+# requirepass-file here, every process that can reach the port or socket gets that login.
+
+# A library that sends only the password logs in as this user.
+application ${name}`;
   const hasTls = addresses.some((address) => address.startsWith("rediss:"));
   return `# The agent of the application ${name}. "paxlock help agent" explains the options.
 paths-relative-to config-file

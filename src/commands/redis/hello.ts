@@ -6,11 +6,13 @@ import { askForUser } from "../access/acl.ts";
 import { contextOf } from "../access/acl-log.ts";
 import type { User } from "../access/acl-user.ts";
 import { DEFAULT_USER, defaultUser, findUser, needsLogin } from "../access/acl-user.ts";
+import type { Candidate } from "../access/login-candidates.ts";
+import { accepts, applicationOf, candidatesOf } from "../access/login-candidates.ts";
 import { noteLogin } from "../access/refused-select.ts";
 import { isWord, parseInteger } from "../arguments.ts";
 import { nameError } from "./client-names.ts";
 import * as errors from "../error-replies.ts";
-import type { Plan } from "../plan.ts";
+import type { GroupPlan, Plan } from "../plan.ts";
 import { answer } from "../plans.ts";
 import { REDIS_VERSION } from "./redis-version.ts";
 import { isOpenDiscovery } from "./sentinel.ts";
@@ -30,27 +32,26 @@ interface Credentials {
  * applied a new user or password yet, so a login that fails locally is checked again in group 0.
  */
 function logIn(
-  { user: name, password, protocol }: Credentials,
+  { user: given, password, protocol }: Credentials,
   session: Session,
   server: ServerPort,
   done: () => Reply,
 ): Plan {
-  const foreign = server.foreign.userError(name);
-  // A client that ignored the error would go on as the default user, and take its locks in the wrong database [X1].
-  if (foreign !== null) return { kind: "close", reply: foreign };
-  const tryAs = (user: User | null): Reply | null => {
-    if (user === null || !user.accepts(password, server)) return null;
+  const candidates = candidatesOf(given, session, server);
+  const tryAs = (candidate: Candidate, user: User | null): Reply | null => {
+    if (user === null || !accepts(candidate, user, password, server)) return null;
     if (isKeptOut(user, session)) return errors.TENANT_AT_REDLOCK_PORT;
     const db = user.tenant?.db ?? 0;
     if (!server.admit(session.id, db)) return errors.tenantHasClients(user.tenant?.name ?? "");
     enterDatabase(session, db, server);
-    session.user = name;
+    session.user = candidate.name;
     session.authenticated = true;
     session.access = user.bounds;
-    session.onLogin?.(name, password);
+    session.onLogin?.(candidate.name, password);
     return done();
   };
   const refuse = (): Reply => {
+    const name = candidates.at(-1)?.name ?? given;
     const object = session.lastCommand.toUpperCase();
     // For redis://password@host, clients may send the password as the user name.
     const user = password === "" && findUser(name, server) === null ? "(redacted)" : name;
@@ -62,22 +63,35 @@ function logIn(
     session.refusedLoginDb = findUser(name, server)?.tenant?.db ?? 0;
     return errors.WRONG_PASS;
   };
-  const known = findUser(name, server);
-  const reply = tryAs(known);
-  if (reply !== null) return answer(reply);
+  for (const candidate of candidates) {
+    const foreign = server.foreign.userError(candidate.name);
+    // A client that ignored the error would go on as the default user, and take its locks in the wrong database [X1].
+    if (foreign !== null) return { kind: "close", reply: foreign };
+    const reply = tryAs(candidate, findUser(candidate.name, server));
+    if (reply !== null) return answer(reply);
+  }
   // Only this node knows its `--requirepass`, so group 0 cannot check that password.
-  if (server.nodes() === 1 || known?.hasNodePassword === true) return answer(refuse());
+  const [first, second] = candidates.filter(
+    ({ name }) => findUser(name, server)?.hasNodePassword !== true,
+  );
+  if (server.nodes() === 1 || first === undefined) return answer(refuse());
   const before = session.protocol;
-  const ask = askForUser(name, (user, failure) => {
-    session.protocol = before;
-    return failure ?? tryAs(user) ?? refuse();
-  });
+  const ask = (candidate: Candidate, otherwise: () => Reply): GroupPlan =>
+    askForUser(candidate.name, (user, failure) => {
+      session.protocol = before;
+      return failure ?? tryAs(candidate, user) ?? otherwise();
+    });
   return {
     kind: "alone",
     plan: () => {
       // A deferred reply uses the protocol that is set when its place in the pipeline is reserved.
       session.protocol = protocol;
-      return ask;
+      if (second === undefined) return ask(first, refuse);
+      const next = (reply: Reply): Plan =>
+        reply === null
+          ? { kind: "steps", first: ask(second, refuse), next: answer }
+          : answer(reply);
+      return { kind: "steps", first: ask(first, () => null), next };
     },
     localReply: refuse,
   };
@@ -94,10 +108,13 @@ function isKeptOut(user: User, { listener }: Session): boolean {
 export function previewLogin(args: readonly string[], draft: Session, server: ServerPort): void {
   const name = args[0] ?? "";
   if (!isWord(name, "auth") && !isWord(name, "hello")) return;
-  const login = isWord(name, "auth") ? parseAuth(args, server) : parseHello(args);
+  const login = isWord(name, "auth") ? parseAuth(args, draft, server) : parseHello(args);
   if ("kind" in login || login.user === null) return;
-  const user = findUser(login.user, server);
-  if (user === null || !user.accepts(login.password, server) || isKeptOut(user, draft)) return;
+  const [user] = candidatesOf(login.user, draft, server).flatMap((candidate) => {
+    const known = findUser(candidate.name, server);
+    return known !== null && accepts(candidate, known, login.password, server) ? [known] : [];
+  });
+  if (user === undefined || isKeptOut(user, draft)) return;
   if (user.tenant !== null || isTenantDatabase(draft.db)) {
     const db = user.tenant?.db ?? 0;
     noteLogin(draft, db);
@@ -124,18 +141,19 @@ export function enterDatabase(session: Session, db: number, server: ServerPort):
 
 function parseAuth(
   args: readonly string[],
+  session: Session,
   server: ServerPort,
 ): Omit<Credentials, "protocol"> | ErrorReply {
   if (args.length > 3) return errors.SYNTAX_ERROR;
-  if (args.length === 2 && !defaultUser(server).needsPassword(server)) {
-    return errors.NO_PASSWORD_SET;
-  }
+  const expectsPassword =
+    defaultUser(server).needsPassword(server) || applicationOf(session, server) !== null;
+  if (args.length === 2 && !expectsPassword) return errors.NO_PASSWORD_SET;
   const user = args.length === 3 ? (args[1] ?? "") : DEFAULT_USER;
   return { user, password: args[args.length - 1] ?? "" };
 }
 
 function planAuth(args: readonly string[], session: Session, server: ServerPort): Plan {
-  const login = parseAuth(args, server);
+  const login = parseAuth(args, session, server);
   if ("kind" in login) return answer(login);
   return logIn({ ...login, protocol: session.protocol }, session, server, () => OK);
 }

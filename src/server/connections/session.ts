@@ -2,6 +2,7 @@
 import type { ClientIdentity } from "../../base/identity/client-identity.ts";
 import { encodeClient } from "../../base/identity/client-identity.ts";
 import type {
+  Application,
   ListenerKind,
   Session,
   SessionAccess,
@@ -33,6 +34,7 @@ export class ClientSession implements Session {
   authenticated: boolean;
   refusedLoginDb = 0;
   onLogin: ((user: string, password: string) => void) | null = null;
+  application: (() => Application | null) | null = null;
   access: SessionAccess | null = null;
   noEvict = false;
   noTouch = false;

@@ -2,6 +2,7 @@
 import type { Login, OpenFrame } from "../../agent/frames.ts";
 import { present } from "../../base/assert.ts";
 import { isSubscriber } from "../../commands/redis/pubsub.ts";
+import type { Application } from "../../commands/session.ts";
 import type { Connection } from "../connections/connection.ts";
 import type { PubSub } from "../messages/pubsub.ts";
 import type { Message } from "../messages/subscriber.ts";
@@ -20,6 +21,7 @@ export interface SettingsHost {
 
 export class StreamSettings {
   agentLogin: Login | null;
+  application: Application | null;
   /** Null while the connection uses the agent's login. */
   ownLogin: Login | null = null;
   /** False if another node could not continue from the recorded state. */
@@ -33,8 +35,10 @@ export class StreamSettings {
   readonly #host: SettingsHost;
   readonly #waits: StreamWaits;
 
-  constructor(agentLogin: Login | null, host: SettingsHost, waits: StreamWaits) {
-    this.agentLogin = agentLogin;
+  constructor({ login, application }: OpenFrame, host: SettingsHost, waits: StreamWaits) {
+    this.agentLogin = login;
+    const user = application ?? login?.user;
+    this.application = user === undefined ? null : { user, isDeclared: application !== undefined };
     this.#host = host;
     this.#waits = waits;
   }
@@ -101,6 +105,7 @@ export class StreamSettings {
   /** Releases the memory of a closed stream at once, because one event loop iteration can open and close thousands. */
   discard(): void {
     this.agentLogin = null;
+    this.application = null;
     this.restoring = null;
   }
 

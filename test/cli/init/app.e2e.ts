@@ -92,6 +92,23 @@ suite(
       });
     });
 
+    test("a library that sends only the password of the URL reaches the same locks", async () => {
+      await withApplication(async ({ agentPort, connect }) => {
+        const application = connect();
+        assert.is(await application.set("job", "me", "NX"), "OK");
+        const password = application.options.password ?? "";
+        for (const login of [["AUTH"], ["HELLO", "2", "AUTH", "default"]]) {
+          const client = await RespClient.connect({ port: agentPort });
+          try {
+            await client.call(...login, password);
+            assert.is(await client.call("GET", "job"), "me");
+          } finally {
+            client.close();
+          }
+        }
+      });
+    });
+
     test("the application cannot release its locks by clearing a cache", async () => {
       await withApplication(async ({ connect }) => {
         const application = connect();
