@@ -9,7 +9,10 @@ const DELAY_MS = { least: 10_000, most: { nearer: 20_000, equal: 60_000 } };
 /** For this long after its first choice, an agent takes a nearer node at once, unless that link has failed it. */
 const START_MS: Millis = 10_000;
 
-export class Return<Each extends Pick<NodeLink<LinkedStream>, "distance">> {
+/** A switch is work for both nodes, so it waits until no node has been busy for this long. */
+const QUIET_MS: Millis = 3_000;
+
+export class Return<Each extends Pick<NodeLink<LinkedStream>, "distance" | "busyUntilMs">> {
   /** The delays begin with the first stream or fault. Until then, a switch disturbs nothing and undoes no other. */
   hasDelays = false;
   readonly #random: () => number;
@@ -52,6 +55,8 @@ export class Return<Each extends Pick<NodeLink<LinkedStream>, "distance">> {
     const { sinceMs, share } = this.#preferred;
     const delayMs = least + share * (most[isNearer ? "nearer" : "equal"] - least);
     if (this.hasDelays && !(isNearer && isStart) && nowMs - sinceMs < delayMs) return null;
+    const isBusy = ({ busyUntilMs }: Each): boolean => nowMs - busyUntilMs < QUIET_MS;
+    if (this.hasDelays && working.some(isBusy)) return null;
     this.#used.delete(current);
     this.#expected = link;
     return { link, reason: isNearer ? "that node is nearer" : "agents spread over the nodes" };

@@ -148,6 +148,38 @@ suite("agent: switching", (test) => {
     assert.is.not(agent.node, node);
   });
 
+  test("a node gets time to resume many streams, but only that once", () => {
+    const scene = started();
+    const { cluster, agent } = scene;
+    const clients = Array.from({ length: 2_000 }, () => agent.connect("b"));
+    cluster.pass(100);
+    const { length } = agent.switches;
+    agent.node.freeze(10_000);
+    for (const client of clients) client.send("c");
+    while (agent.switches.length === length) cluster.pass(5);
+    pauseOf(scene, 800);
+    assert.is(agent.switches.length, length + 1);
+
+    cluster.pass(1_000);
+    assert.ok(pauseOf(scene, 2_000) < 400);
+  });
+
+  test("an agent returns to its preferred node only when no node is busy", () => {
+    const { cluster, agent } = started();
+    const preferred = agent.node;
+    preferred.kill();
+    cluster.pass(100);
+    preferred.isUp = true;
+    for (let second = 0; second < 70; second += 1) {
+      agent.node.reportBusy(1);
+      cluster.pass(1_000);
+    }
+    assert.is.not(agent.node, preferred);
+
+    cluster.pass(4_000);
+    assert.is(agent.node, preferred);
+  });
+
   test("a switch that has not helped doubles the patience", () => {
     const { cluster, agent, client } = started(undefined, 5);
     for (let switches = 0; switches < 2; switches += 1) {
