@@ -509,6 +509,10 @@ export function decodeNodeFrame(body: Uint8Array): NodeFrame | null {
   return reader.finished() ? frame : null;
 }
 
+export function isProbe(body: Uint8Array): boolean {
+  return body[0] === CODES.probe;
+}
+
 /** Returns what a rejected agent's frame requests, if it needs a reply. These codes are the same in all revisions. */
 export function requestOf(body: Uint8Array): "status" | { readonly opens: number } | null {
   const reader = new ByteReader(body);

@@ -172,6 +172,7 @@ export class Server {
     this.traffic = new TenantTraffic({
       ...options,
       detectPause,
+      budget: this.intake.budget,
       overload: this.intake.overload,
       isLogLong: () => this.isLogLong(),
     });
@@ -393,7 +394,7 @@ export class Server {
       failed: (address, place, thrown) => this.#failed(address, place, thrown),
       warn: this.#warn,
       busyMs: this.#busyMs,
-      isOverloaded: () => this.intake.overload.isOn(this.#clock.monotonicMs()),
+      intake: this.intake,
       isLeaving: () => this.#stopping || this.#evacuation !== null,
       run: (args, connection) => this.#run(args, connection),
       connect: (socket, address, localAddress) => {

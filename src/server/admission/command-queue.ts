@@ -18,6 +18,7 @@ import type { Flow, Flows } from "./flows.ts";
 import { POLL_MS } from "./intake.ts";
 import { CHEAP_MS, NEGLIGIBLE_MS, SCANS, SHARED_WINDOW_MS } from "./measured-work.ts";
 import type { LongCommandRota } from "./long-command-rota.ts";
+import type { TimeBudget } from "./time-budget.ts";
 
 /**
  * The window of short commands grows by this part of the time that replies take while the node is idle, which a slow disk
@@ -45,6 +46,7 @@ const SLOWNESS_MAX = 5;
 export interface QueuePorts {
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly scheduler: Pick<Scheduler, "after" | "defer">;
+  readonly budget: TimeBudget;
   readonly busyMs?: () => Millis;
   readonly isLogLong?: () => boolean;
   readonly overload?: Pick<Overload, "isOn">;
@@ -183,9 +185,7 @@ export class CommandQueue {
     const extraMs = LATENCY_PART * idleMs;
     // In an overload, late replies show that the estimates are too low, and that renewals wait in the log.
     const scale = this.#isOverloaded(nowMs) ? Math.min(1, WAIT_MS_MAX / this.#latencyMs) : 1;
-    const sizeMs = this.#isContended
-      ? SHARED_WINDOW_MS
-      : Math.max(SHARED_WINDOW_MS, scale * ALONE_WINDOW_MS);
+    const sizeMs = scale * (this.#isContended ? SHARED_WINDOW_MS : ALONE_WINDOW_MS);
     return isNext && window.totalMs < extraMs + sizeMs;
   }
 
@@ -277,7 +277,11 @@ export class CommandQueue {
       this.#release(running);
     }
     const windows = Object.values(this.#windows);
-    while (windows.some((window) => this.#startNext(window, nowMs)));
+    const { budget } = this.#ports;
+    budget.spend(() => {
+      while (windows.some((window) => this.#startNext(window, nowMs)))
+        if (!budget.hasTime()) return this.#serveSoon();
+    });
     this.#rota.check(nowMs);
     const isIdle = this.#rota.isEmpty && windows.every(({ queue }) => queue.isEmpty);
     if (this.#hasTimer || isIdle) return;

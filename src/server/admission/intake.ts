@@ -1,15 +1,17 @@
 /**
- * Limits how many pipelined commands a node decodes per event loop iteration.
+ * Limits the input that a node works on per event loop iteration.
  *
  * Sockets can deliver hundreds of thousands of commands at once. Starting them all would stop heartbeats and replies
- * for seconds. Connections therefore take turns once the budget of an iteration is used up. Overdue input has a budget
- * of its own, because the gates refuse most of it, and renewals may wait behind it.
+ * for seconds. Connections and links therefore take turns once the {@link TimeBudget} is used up. Pipelines are also
+ * limited by count, and wait apart, so that they do not delay a client that sends one command at a time. Overdue input
+ * has a count of its own, because the gates refuse most of it, and renewals may wait behind it.
  */
 import type { Millis } from "../../base/ids.ts";
 import type { Clock, Scheduler } from "../../base/ports.ts";
 import { AcceptBacklog } from "./accept-backlog.ts";
 import { SHARED_WINDOW_MS } from "./measured-work.ts";
 import { Overload } from "./overload.ts";
+import { TimeBudget } from "./time-budget.ts";
 
 /** The most commands that start per event loop iteration, or in a row from one connection. They fill one log entry. */
 export const INTAKE_COMMANDS_MAX = 4_096;
@@ -29,14 +31,18 @@ const BUFFERED_BYTES_MAX = 64 * 1024 * 1024;
 /** How often a queue is checked while no event announces its progress. */
 export const POLL_MS = 5;
 
-/** A connection whose commands can be delayed while the node is overloaded. */
+/** A connection or link whose input can be delayed. */
 export interface IntakeClient {
+  /** Works on the buffered input for as long as the intake allows. */
+  resumeDispatch(): void;
+}
+
+/** A connection whose commands are counted. */
+export interface Pipeline extends IntakeClient {
   /** True while `StaleInput` holds the connection's commands. The connection keeps its place in the queue. */
   readonly isReadFirst: boolean;
   readonly isNextOverdue: boolean;
   markOverdue(nowMs: Millis): void;
-  /** Runs buffered commands for as long as {@link Intake.admits} allows. */
-  resumeDispatch(): void;
 }
 
 export class Intake {
@@ -47,12 +53,13 @@ export class Intake {
   /** Delays the input of all connections if the process has just been paused; see `StaleInput`. */
   detectPause = (): void => undefined;
   readonly backlog: AcceptBacklog;
+  readonly budget: TimeBudget;
   readonly overload = new Overload();
   readonly #clock: Clock;
   readonly #scheduler: Scheduler;
-  /** The waiting connections and since when they wait, oldest first. */
-  readonly #waiting = new Map<IntakeClient, Millis>();
-  /** The connections whose new input waits only for the {@link backlog}, and since when. */
+  /** The waiting pipelines and since when they wait, oldest first. */
+  readonly #waiting = new Map<Pipeline, Millis>();
+  /** Likewise for the clients that wait only for the {@link budget} or the {@link backlog}. */
   readonly #yielding = new Map<IntakeClient, Millis>();
   /** The commands admitted since the budget was last renewed. */
   #started = 0;
@@ -60,18 +67,37 @@ export class Intake {
   #isScheduled = false;
   #scheduledAtMs: Millis = 0;
   /** The connection that is being served, and how many more commands it may run. */
-  #current: IntakeClient | null = null;
+  #current: Pipeline | null = null;
   #left = 0;
 
   constructor(ports: { readonly clock: Clock; readonly scheduler: Scheduler }) {
     this.#clock = ports.clock;
     this.#scheduler = ports.scheduler;
+    this.budget = new TimeBudget(ports);
     this.backlog = new AcceptBacklog(ports, () => this.#endYield());
   }
 
-  /** The input after which a waiting connection stops reading its socket. */
-  get bytesPerConnection(): number {
-    return BUFFERED_BYTES_MAX / this.#waiting.size;
+  /** The input after which a waiting client stops reading its socket. */
+  get bytesPerClient(): number {
+    return BUFFERED_BYTES_MAX / (this.#waiting.size + this.#yielding.size);
+  }
+
+  /** True while input waits for the node's CPU. */
+  get isBehind(): boolean {
+    return this.#yielding.size > 0 || (this.#waiting.size > 0 && !this.isBacklogged());
+  }
+
+  /** Returns true if the client must wait for `resumeDispatch`, because the time of this iteration is used up. */
+  yields(client: IntakeClient): boolean {
+    if (this.isYielding(client)) return true;
+    if (this.budget.hasTime()) return false;
+    this.#yielding.set(client, this.#clock.monotonicMs());
+    this.#schedule();
+    return true;
+  }
+
+  isYielding(client: IntakeClient): boolean {
+    return this.#yielding.size > 0 && this.#yielding.has(client);
   }
 
   /** Returns true if the client's new input must wait for `resumeDispatch`, because the node is accepting connections. */
@@ -82,37 +108,23 @@ export class Intake {
   }
 
   /** Returns true if the client may dispatch one command. Otherwise the client waits for `resumeDispatch`. */
-  admits(client: IntakeClient): boolean {
-    if (client.isNextOverdue && this.#overdueLeft > 0) {
-      this.#overdueLeft -= 1;
-      this.#schedule();
-      return true;
-    }
-    if (client === this.#current) {
-      if (this.#left > 0) {
-        this.#left -= 1;
-        return true;
-      }
-    } else if (this.#waiting.size === 0 && this.#hasBudget && !client.isNextOverdue) {
-      this.#started += 1;
-      // Renewing the budget only when half of it is used saves a task per iteration under light load.
-      if (this.#started === INTAKE_COMMANDS_MAX / 2) this.#schedule();
-      return true;
-    }
+  admits(client: Pipeline): boolean {
+    if (this.budget.hasTime() && this.#count(client)) return true;
     if (!this.#waiting.has(client)) this.#waiting.set(client, this.#clock.monotonicMs());
     this.#schedule();
     return false;
   }
 
-  isWaiting(client: IntakeClient): boolean {
+  isWaiting(client: Pipeline): boolean {
     return this.#waiting.size > 0 && this.#waiting.has(client);
   }
 
   /** Removes a client from the queue. Returns how long it has waited, or null if it was not waiting. */
   leave(client: IntakeClient): Millis | null {
-    const sinceMs = this.#waiting.get(client) ?? this.#yielding.get(client);
+    const waiting: Map<IntakeClient, Millis> = this.#waiting;
+    const sinceMs = waiting.get(client) ?? this.#yielding.get(client);
     this.#yielding.delete(client);
-    this.#waiting.delete(client);
+    waiting.delete(client);
     return sinceMs === undefined ? null : this.#clock.monotonicMs() - sinceMs;
   }
 
@@ -121,23 +133,39 @@ export class Intake {
     if (!this.backlog.isDraining) this.#serveWaiting();
   }
 
-  get #hasBudget(): boolean {
+  get #hasRoom(): boolean {
     return this.#started < INTAKE_COMMANDS_MAX && !this.isBacklogged();
+  }
+
+  /** Counts a command. Returns false if the count for it is used up. */
+  #count(client: Pipeline): boolean {
+    if (client.isNextOverdue && this.#overdueLeft > 0) {
+      this.#overdueLeft -= 1;
+      this.#schedule();
+      return true;
+    }
+    if (client === this.#current) {
+      if (this.#left <= 0) return false;
+      this.#left -= 1;
+      return true;
+    }
+    if (this.#waiting.size > 0 || !this.#hasRoom || client.isNextOverdue) return false;
+    this.#started += 1;
+    // Renewing the count only when half of it is used saves a task per iteration under light load.
+    if (this.#started === INTAKE_COMMANDS_MAX / 2) this.#schedule();
+    return true;
   }
 
   #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
     this.#scheduledAtMs = this.#clock.monotonicMs();
-    if (this.isBacklogged()) this.#scheduler.after(POLL_MS, this.#serve);
+    if (this.#yielding.size === 0 && this.isBacklogged())
+      this.#scheduler.after(POLL_MS, this.#serve);
     else this.#scheduler.defer(this.#serve);
   }
 
   #endYield(): void {
-    for (const client of this.#yielding.keys()) {
-      this.#yielding.delete(client);
-      client.resumeDispatch();
-    }
     this.#serveWaiting();
     this.#schedule();
   }
@@ -145,10 +173,11 @@ export class Intake {
   readonly #serve = (): void => {
     this.serve();
     this.#isScheduled = false;
-    if (this.#waiting.size > 0 || this.#started >= INTAKE_COMMANDS_MAX / 2) this.#schedule();
+    const hasClients = this.#waiting.size > 0 || this.#yielding.size > 0;
+    if (hasClients || this.#started >= INTAKE_COMMANDS_MAX / 2) this.#schedule();
   };
 
-  /** Renews the budget of commands for this event loop iteration, and spends it on the waiting connections. */
+  /** Renews the counts for this event loop iteration, and gives each kind of waiting input its turn. */
   #serveWaiting(): void {
     this.detectPause();
     this.#started = 0;
@@ -157,20 +186,36 @@ export class Intake {
     const sharedMax = this.isShared() ? SHARED_OVERDUE_PER_MS * iterationMs : Infinity;
     this.#overdueLeft = Math.min(sharedMax, OVERDUE_COMMANDS_MAX);
     const isOverloaded = this.overload.isOn(nowMs);
+    this.budget.spend(() => this.#serveYielding());
+    this.budget.spend(() => this.#servePipelines(isOverloaded));
+    if (isOverloaded) this.budget.spend(() => this.#serveOverdue(nowMs));
+  }
+
+  #serveYielding(): void {
+    for (const client of this.#yielding.keys()) {
+      if (!this.budget.hasTime()) break;
+      this.#yielding.delete(client);
+      client.resumeDispatch();
+    }
+  }
+
+  #servePipelines(isOverloaded: boolean): void {
     for (const client of this.#waiting.keys()) {
-      if (!this.#hasBudget) break;
+      if (!this.#hasRoom || !this.budget.hasTime()) break;
       if (client.isReadFirst || (isOverloaded && client.isNextOverdue)) continue;
       this.#serveClient(client, INTAKE_COMMANDS_MAX);
     }
-    if (!isOverloaded) return;
+  }
+
+  #serveOverdue(nowMs: Millis): void {
     for (const client of [...this.#waiting.keys()]) {
-      if (this.#overdueLeft <= 0) break;
+      if (this.#overdueLeft <= 0 || !this.budget.hasTime()) break;
       client.markOverdue(nowMs);
       if (client.isNextOverdue && !client.isReadFirst) this.#serveClient(client, 0);
     }
   }
 
-  #serveClient(client: IntakeClient, allowed: number): void {
+  #serveClient(client: Pipeline, allowed: number): void {
     this.#waiting.delete(client);
     this.#current = client;
     this.#left = allowed;

@@ -119,6 +119,8 @@ export class InputLag {
   #startedAtMs: Millis;
   #clockMs: Millis;
   #waitedMs: Millis = 0;
+  /** True if input has waited in an agent's link, where it delays all streams behind it. */
+  #hasWaitedInLink = false;
 
   constructor(overload: Overload, tenant: number, nowMs: Millis) {
     const backlog = overload.backlogOf(tenant);
@@ -130,13 +132,14 @@ export class InputLag {
     backlog.connections.set(this, this.#clockMs);
   }
 
-  /** Records that the input up to the offset `through` has arrived. */
-  arrived(through: number, isBufferFull: boolean, nowMs: Millis): void {
+  /** Records that the input up to the offset `through` has arrived, after `linkMs` in an agent's link. */
+  arrived(through: number, isBufferFull: boolean, nowMs: Millis, linkMs: Millis = 0): void {
     if (isBufferFull) this.#fullThrough = through;
+    this.#hasWaitedInLink ||= linkMs >= WAIT_MS_MAX;
     const last = this.#parts.at(-1);
     if (last?.through === through) return;
     this.#backlog.arrivedMs = this.#backlog.clock(nowMs);
-    const waitedMs = this.#waitedBy(nowMs);
+    const waitedMs = this.#waitedBy(nowMs) - linkMs;
     if (last !== undefined && waitedMs - last.waitedMs < PART_MS) last.through = through;
     else this.#parts.push({ through, waitedMs });
   }
@@ -163,7 +166,7 @@ export class InputLag {
     if (!isLate || this.#isBulkLoad(nowMs)) return null;
     this.#overload.declare(backlog, nowMs);
     const last = this.#parts.findLast(({ waitedMs }) => totalMs - waitedMs >= PART_MS);
-    return { through: last?.through ?? 0, isShedding: false, currentGroups: null };
+    return { through: last?.through ?? 0, isShedding: this.#hasWaitedInLink, currentGroups: null };
   }
 
   end(): void {
@@ -183,11 +186,15 @@ export class InputLag {
     if (stoodMs < STANDING_MS || this.#isBulkLoad(nowMs)) return false;
     // A single connection is weaker evidence, and its burst harms no one until later input waits behind it.
     const isFollowed = this.#parts.length > 1 && stoodMs >= STANDING_MS + WAIT_MS_MAX;
-    return isFollowed || this.#backlog.isCrowded(nowMs);
+    return isFollowed || this.#isCrowded(nowMs);
+  }
+
+  #isCrowded(nowMs: Millis): boolean {
+    return this.#hasWaitedInLink || this.#backlog.isCrowded(nowMs);
   }
 
   #isBulkLoad(nowMs: Millis): boolean {
-    return !this.usesLocks && (this.#fullThrough > 0 || !this.#backlog.isCrowded(nowMs));
+    return !this.usesLocks && (this.#fullThrough > 0 || !this.#isCrowded(nowMs));
   }
 
   #waitedBy(nowMs: Millis): Millis {

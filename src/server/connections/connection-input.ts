@@ -18,7 +18,7 @@ import type { ConnectionOutput, OutputOwner } from "./connection-output.ts";
 import { OUTPUT_PAUSE_BYTES } from "./connection-output.ts";
 import type { HeavyTotal } from "../admission/heavy-window.ts";
 import { HeavyWindow } from "../admission/heavy-window.ts";
-import type { Intake, IntakeClient } from "../admission/intake.ts";
+import type { Intake, Pipeline } from "../admission/intake.ts";
 import type { OverdueInput } from "../admission/overload.ts";
 import { InputLag, STANDING_MS } from "../admission/overload.ts";
 import type { PendingReply } from "./reply-queue.ts";
@@ -107,7 +107,7 @@ interface InputOwner extends OutputOwner {
   closeIfOverLimit(): boolean;
 }
 
-export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
+export class ConnectionInput<Owner extends InputOwner> implements Pipeline {
   /** The {@link PAUSE} reasons that apply, or 0. Only this class may write it. */
   pausedBy = 0;
   readonly window: HeavyWindow;
@@ -175,8 +175,8 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     this.#lifecycle = parts.lifecycle;
     this.window = new HeavyWindow(host.heavy);
     // A stream lends a part of its link's input, which the decoder must not keep alive.
-    socket.on("data", (chunk: Buffer, isBorrowed?: boolean) => {
-      this.#received(chunk);
+    socket.on("data", (chunk: Buffer, isBorrowed?: boolean, linkMs: Millis = 0) => {
+      this.#received(chunk, linkMs);
       if (isBorrowed === true) this.#decoder.detach(chunk);
       owner.reportMemory();
     });
@@ -224,10 +224,16 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
 
   /** The input offset from which commands wait, or null if none does or the client has sent a blocking command. */
   get waitingFrom(): number | null {
-    const isPaused = this.pausedBy !== 0 || this.#host.intake.isWaiting(this);
+    const isPaused = this.pausedBy !== 0 || this.awaitsTurn;
     if (!isPaused || (this.pausedBy & PAUSE.blocked) !== 0) return null;
     if (this.#lifecycle.isClosed || this.#lifecycle.isEnding) return null;
     return this.#offset - (this.delayedArgs === null ? 0 : this.commandBytes);
+  }
+
+  /** True while commands wait in the {@link Intake}. */
+  get awaitsTurn(): boolean {
+    const { intake } = this.#host;
+    return intake.isWaiting(this) || intake.isYielding(this);
   }
 
   /** The name of the decoded command that has not started, or an empty string. */
@@ -453,7 +459,8 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     this.#run();
   }
 
-  #received(chunk: Buffer): void {
+  /** `linkMs` is the time that the input has waited since it reached its agent. */
+  #received(chunk: Buffer, linkMs: Millis): void {
     this.#owner.session.inputBytes += chunk.length;
     this.#host.counters.inputBytes += chunk.length;
     if (this.#lifecycle.isEnding) return this.#lifecycle.inputDiscarded();
@@ -466,12 +473,11 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
       this.#fork = null;
     this.#fork?.feed(Buffer.from(chunk));
     this.#decoder.feed(chunk);
+    if (linkMs > 0)
+      this.#beginLag().arrived(this.#owner.session.inputBytes, false, this.chunkAtMs, linkMs);
     if (this.#yieldsToInput) this.blocker?.interrupt(null);
     if ((this.pausedBy & PAUSE.backPressure) === 0) {
-      // A delayed login would make the pipeline behind it count as `AnonymousMemory`.
-      const bytesMax = this.#owner.isLoggedIn ? BLOCKED_INPUT_BYTES_MAX : ANONYMOUS_FREE_BYTES / 2;
-      const isFull = this.#countedBytes >= bytesMax;
-      if (isFull || !this.#host.intake.postpones(this)) this.#run();
+      if (!this.#mayYield || !this.#host.intake.postpones(this)) this.#run();
       return;
     }
     this.#heldChunks += 1;
@@ -487,14 +493,14 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     if (this.#running) return;
     this.#running = true;
     const decoder = this.#decoder;
-    // A client that waits for each reply cannot flood the node, so admission control never delays it.
+    // A client that waits for each reply is not counted, and need not wait behind pipelines.
     let isExempt = this.#output.queue.length === 0 && !this.#host.intake.isWaiting(this);
     while (
       !this.#lifecycle.isEnding &&
       (this.pausedBy & PAUSE.shutdown) === 0 &&
       !this.#mustPause()
     ) {
-      if (!isExempt && this.#mustWaitForIntake()) break;
+      if (isExempt ? this.#mustYield() : this.#mustWaitForIntake()) break;
       isExempt = false;
       if (this.#lag?.starts(this.#offset, this.chunkAtMs) === true)
         this.markOverdue(this.chunkAtMs);
@@ -511,8 +517,7 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
       this.#host.dispatch(args, this.#owner);
     }
     this.#running = false;
-    if (this.pausedBy !== 0 || this.#lag !== null || this.#host.intake.isWaiting(this))
-      this.#updateLag();
+    if (this.pausedBy !== 0 || this.#lag !== null || this.awaitsTurn) this.#updateLag();
     const { transaction, watched } = this.#owner.session;
     const queuedBytes = (transaction?.bytes ?? 0) + (watched?.bytes ?? 0);
     if (queuedBytes !== this.queuedBytes) this.#countQueued(queuedBytes);
@@ -529,15 +534,19 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
   #updateLag(): void {
     const hasInput = this.#decoder.bufferedBytes > 0 || (this.pausedBy & PAUSE.fairQueue) !== 0;
     if (!hasInput || !this.#waitsForNode) return this.#endLag();
-    const { db, inputBytes } = this.#owner.session;
     this.#host.inputWaits(this.#owner);
-    this.#lag ??= new InputLag(this.#host.intake.overload, tenantOf(db), this.chunkAtMs);
-    this.#lag.isAtBarrier =
-      (this.pausedBy & (PAUSE.postponed | PAUSE.fairQueue)) === PAUSE.postponed;
+    const lag = this.#beginLag();
+    lag.isAtBarrier = (this.pausedBy & (PAUSE.postponed | PAUSE.fairQueue)) === PAUSE.postponed;
     if (this.#overdue !== null) this.#overdue.isShedding = true;
-    this.#lag.usesLocks = this.usesLocks;
     const isFull = (this.pausedBy & PAUSE.backPressure) !== 0 && this.#isBufferFull;
-    this.#lag.arrived(inputBytes, isFull, this.chunkAtMs);
+    lag.arrived(this.#owner.session.inputBytes, isFull, this.chunkAtMs);
+  }
+
+  #beginLag(): InputLag {
+    const tenant = tenantOf(this.#owner.session.db);
+    this.#lag ??= new InputLag(this.#host.intake.overload, tenant, this.chunkAtMs);
+    this.#lag.usesLocks = this.usesLocks;
+    return this.#lag;
   }
 
   /** False for the waits that do not depend on the load, such as a blocked command or a tenant's RATE. */
@@ -546,13 +555,13 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
     if (this.#lifecycle.isClosed || (pausedBy & PAUSE.blocked) !== 0) return false;
     if ((pausedBy & PAUSE.heldBack) !== 0) return (pausedBy & PAUSE.fairQueue) !== 0;
     const pauses = PAUSE.heavyWindow | PAUSE.postponed | PAUSE.staleInput;
-    if ((pausedBy & pauses) !== 0 || this.#host.intake.isWaiting(this)) return true;
+    if ((pausedBy & pauses) !== 0 || this.awaitsTurn) return true;
     return (pausedBy & PAUSE.backPressure) !== 0 && this.#output.unsentBytes() < OUTPUT_PAUSE_BYTES;
   }
 
   /** Until then the socket is read, because input that stays there can neither be timed nor rejected. */
   get #isBufferFull(): boolean {
-    const bytesMax = Math.min(BLOCKED_INPUT_BYTES_MAX, this.#host.intake.bytesPerConnection);
+    const bytesMax = Math.min(BLOCKED_INPUT_BYTES_MAX, this.#host.intake.bytesPerClient);
     return this.#countedBytes >= bytesMax;
   }
 
@@ -578,6 +587,18 @@ export class ConnectionInput<Owner extends InputOwner> implements IntakeClient {
       this.#owner.parsingFailed(thrown);
       return null;
     }
+  }
+
+  /** False if the buffer is full. A delayed login would make the pipeline behind it count as `AnonymousMemory`. */
+  get #mayYield(): boolean {
+    const bytes = this.#countedBytes;
+    if (bytes < ANONYMOUS_FREE_BYTES / 2) return true;
+    return bytes < BLOCKED_INPUT_BYTES_MAX && this.#owner.isLoggedIn;
+  }
+
+  #mustYield(): boolean {
+    if (this.#decoder.bufferedBytes === 0 || this.#lifecycle.hasInputEnded) return false;
+    return this.#mayYield && this.#host.intake.yields(this);
   }
 
   #mustWaitForIntake(): boolean {

@@ -468,7 +468,7 @@ export class Connection implements ReplyOwner, Subscriber, AnonymousClient {
 
   /** True if the connection has no command in progress, and is waiting for its client. */
   get isIdle(): boolean {
-    if (this.#host.intake.isWaiting(this.input)) return false;
+    if (this.input.awaitsTurn) return false;
     return this.#output.queue.length === 0 || this.#output.unsentBytes() > 0;
   }
 

@@ -51,14 +51,14 @@ export class StreamSocket extends EventEmitter {
   }
 
   /** Passes input to the connection, and keeps no reference to it. Returns false if it exceeds the window or follows the end. */
-  receive(bytes: Uint8Array): boolean {
+  receive(bytes: Uint8Array, linkMs: Millis = 0): boolean {
     this.#frames += 1;
     this.#usedWindow += bytes.length + DATA_OVERHEAD_BYTES;
     if (this.#usedWindow > WINDOW_BYTES || this.#hasInputEnded) return false;
     if (this.#isPaused || this.#held.length > 0) {
       this.#held.push(Buffer.from(new Uint8Array(bytes).buffer));
       this.emit("held");
-    } else this.#deliver(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length), true);
+    } else this.#deliver(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length), true, linkMs);
     return true;
   }
 
@@ -137,13 +137,13 @@ export class StreamSocket extends EventEmitter {
     this.#held.splice(0, count);
   }
 
-  #deliver(chunk: Buffer, isBorrowed: boolean): void {
+  #deliver(chunk: Buffer, isBorrowed: boolean, linkMs: Millis = 0): void {
     this.#readWindow += chunk.length + DATA_OVERHEAD_BYTES;
     if (this.#readWindow >= CREDIT_BYTES_MIN) {
       this.#owner.credit(this.#readWindow);
       this.#usedWindow -= this.#readWindow;
       this.#readWindow = 0;
     }
-    this.emit("data", chunk, isBorrowed);
+    this.emit("data", chunk, isBorrowed, linkMs);
   }
 }

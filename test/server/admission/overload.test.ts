@@ -21,6 +21,7 @@ import {
 import { TOO_MANY_IN_FLIGHT } from "../../../src/group/error-replies.ts";
 import type { Operation } from "../../../src/machine/operation.ts";
 import { INTAKE_COMMANDS_MAX } from "../../../src/server/admission/intake.ts";
+import { TURN_MS } from "../../../src/server/admission/time-budget.ts";
 import { Server } from "../../../src/server/server.ts";
 import { fakeServer } from "../../commands/fakes.ts";
 import { encodeCommand } from "../../support/resp-client.ts";
@@ -76,6 +77,8 @@ class Stage {
   capacity = Infinity;
   /** The work that the replica reports for a script. */
   scriptMs = 0;
+  /** The time that a write takes to start. */
+  commandMs = 0;
   /** The owners of the scripts that have reached the router, in order. */
   readonly owners: string[] = [];
   /** The only group. Its local replica has the lock of {@link RENEW} once it has applied version 1. */
@@ -129,6 +132,7 @@ class Stage {
     ): void => {
       if (operation.kind === "eval") this.owners.push(operation.args[1] ?? "");
       this.started += 1;
+      this.nowMs += this.commandMs;
       this.#uncommitted.push(sink);
     };
     const dispatcher = new Dispatcher({
@@ -567,6 +571,19 @@ suite("server/admission/overload", (test) => {
     await stage.iterate(1);
     assert.equal(patient.replies, ["+OK"]);
     assert.ok(stage.started < others.length * INTAKE_COMMANDS_MAX, "pipelines are still waiting");
+  });
+
+  test("clients that wait for each reply share the time of an iteration on a slow node", async () => {
+    const stage = new Stage();
+    stage.commandMs = 1;
+    const clients = stage.connect(600);
+    for (const client of clients) client.send(SET, 1);
+    const counts: number[] = [];
+    while (stage.started < clients.length) counts.push(await stage.iterate(0));
+    await stage.drain(clients, 0);
+
+    assert.ok(Math.max(...counts) <= TURN_MS.most + 2 * TURN_MS.least, counts.join());
+    assert.is(count(clients, "+OK"), clients.length);
   });
 
   test("while too many writes are uncommitted, pipelined writes wait", async () => {

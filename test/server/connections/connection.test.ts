@@ -64,7 +64,11 @@ async function withConnection(body: (stage: Stage) => Promise<void>): Promise<vo
     counters: new Counters(),
     slowLog,
     inputWaits: () => undefined,
-    intake: new Intake({ clock: systemClock, scheduler: systemScheduler }),
+    // The time budget never ends, so that the tests can count commands.
+    intake: new Intake({
+      clock: { ...systemClock, monotonicMs: () => 0 },
+      scheduler: systemScheduler,
+    }),
     nowMs: () => stage.nowMs ?? performance.now(),
     wallSeconds: () => 0,
     outputLimits: (subscribed) => (subscribed ? stage.limits : stage.clientLimits),

@@ -100,11 +100,22 @@ export class TestNode {
 
   /** From now on, each pipelined command takes `ms`. */
   slowDownCommands(ms: number): void {
+    this.#addBusyTimeToClock();
+    this.frontEnd.intake.isBacklogged = () => ((this.frontEnd.busyMs += ms), false);
+  }
+
+  /** From now on, each frame and each first command of a connection takes `ms`. */
+  slowDownClientWork(ms: number): void {
+    this.#addBusyTimeToClock();
+    const { intake } = this.frontEnd;
+    const yields = intake.yields.bind(intake);
+    intake.yields = (client) => ((this.frontEnd.busyMs += ms), yields(client));
+  }
+
+  #addBusyTimeToClock(): void {
     const { clock } = present(this.#cluster.nodes[0], "the cluster has a node");
     const read = clock.monotonicMs.bind(clock);
-    const { frontEnd } = this;
-    clock.monotonicMs = () => read() + frontEnd.busyMs;
-    frontEnd.intake.isBacklogged = () => ((frontEnd.busyMs += ms), false);
+    clock.monotonicMs = () => read() + this.frontEnd.busyMs;
   }
 
   /** Runs commands on a new stream, and returns its link. */
@@ -119,6 +130,8 @@ export class TestNode {
 export class TestLink {
   readonly frames: NodeFrame[] = [];
   readonly socket: SimSocket;
+  /** The node's writes to the link. */
+  writes = 0;
   #confirmedFrames = 0;
   readonly #node: TestNode;
   readonly #frontEnd: FrontEnd;
@@ -131,6 +144,7 @@ export class TestLink {
         this.frames.length === 0 ? text.slice(LINK_ACCEPTED.length) : text,
         "latin1",
       );
+      this.writes += 1;
       splitter.push(
         bytes,
         (body) => this.frames.push(present(decodeNodeFrame(body), "a valid frame")) > 0,
@@ -191,6 +205,12 @@ export class TestLink {
     const writer = new ByteWriter();
     for (const frame of frames) writeFrame(writer, frame);
     this.write(Buffer.from(writer.take()));
+  }
+
+  /** The end arrives in the same event loop iteration as the frames. */
+  sendAndEnd(...frames: readonly AgentFrame[]): void {
+    this.socket.once("data", () => this.socket.emit("end"));
+    this.send(...frames);
   }
 
   write(bytes: Buffer, thenMs = 20): void {

@@ -9,6 +9,7 @@ import type { Connection } from "../../../src/server/connections/connection.ts";
 import { PubSub } from "../../../src/server/messages/pubsub.ts";
 import type { Frame } from "../../../src/server/messages/subscriber.ts";
 import { SHARED_SLICE_MS } from "../../../src/server/tenants/delivery-queue.ts";
+import { TimeBudget } from "../../../src/server/admission/time-budget.ts";
 import { TenantTraffic } from "../../../src/server/admission/tenant-traffic.ts";
 import { suite } from "../../support/suite.ts";
 import { VirtualNode } from "../virtual-node.ts";
@@ -19,6 +20,7 @@ class Stage extends VirtualNode {
   readonly traffic = new TenantTraffic({
     clock: this.clock,
     scheduler: this.scheduler,
+    budget: new TimeBudget(this),
     detectPause: () => undefined,
   });
   readonly pubsub = new PubSub();

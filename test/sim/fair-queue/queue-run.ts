@@ -7,6 +7,7 @@ import { Prng } from "../../../src/base/prng.ts";
 import type { Plan } from "../../../src/commands/plan.ts";
 import { Request } from "../../../src/server/admission/request.ts";
 import type { Connection } from "../../../src/server/connections/connection.ts";
+import { TimeBudget } from "../../../src/server/admission/time-budget.ts";
 import { TenantTraffic } from "../../../src/server/admission/tenant-traffic.ts";
 import { EventQueue } from "../event-queue.ts";
 
@@ -92,9 +93,13 @@ export class QueueRun {
       const event = events.in(1_000 * ms, run);
       return () => events.cancel(event);
     };
-    const traffic = new TenantTraffic({
+    const ports = {
       clock: { monotonicMs: () => events.nowMs },
-      scheduler: { after, defer: (run) => this.#in(0.05, run) },
+      scheduler: { after, defer: (run: () => void) => this.#in(0.05, run) },
+    };
+    const traffic = new TenantTraffic({
+      ...ports,
+      budget: new TimeBudget(ports),
       detectPause: () => undefined,
       busyMs: () => this.#logBusyMs,
     });

@@ -1,0 +1,81 @@
+/**
+ * Makes the frames of a link wait for the node's time budget, as the commands of a connection do. One link can carry
+ * thousands of streams, and after a switch it opens all of them at once.
+ */
+import type { Millis } from "../../base/ids.ts";
+import type { Intake, IntakeClient } from "../admission/intake.ts";
+import { WAIT_MS_MAX } from "../admission/overload.ts";
+
+/** The frames that a link keeps before it stops reading. Input that stays in the socket has an age too, from its stamps. */
+const BYTES_MAX = 2 * 1024 * 1024;
+
+/** The memory of a waiting frame, in addition to its body. */
+const FRAME_OVERHEAD_BYTES = 128;
+
+interface Owner {
+  nowMs(): Millis;
+  handle(body: Uint8Array): void;
+  /** Called after each turn. */
+  shrunk(): void;
+}
+
+export class LinkBacklog implements IntakeClient {
+  /** The memory of the waiting frames. */
+  bytes = 0;
+  /** How long frames have been waiting without a break. A pause of the process adds little to it. */
+  behindMs: Millis = 0;
+  #servedAtMs: Millis = 0;
+  #bodies: Uint8Array[] = [];
+  #head = 0;
+  readonly #intake: Intake;
+  readonly #owner: Owner;
+
+  constructor(intake: Intake, owner: Owner) {
+    this.#intake = intake;
+    this.#owner = owner;
+  }
+
+  get isEmpty(): boolean {
+    return this.bytes === 0;
+  }
+
+  get isFull(): boolean {
+    return this.bytes >= Math.min(BYTES_MAX, this.#intake.bytesPerClient);
+  }
+
+  /** Returns true if the next frame must be passed to {@link add}, instead of being handled now. */
+  delays(): boolean {
+    return !this.isEmpty || this.#intake.yields(this);
+  }
+
+  add(body: Uint8Array): void {
+    if (this.isEmpty) this.#servedAtMs = this.#owner.nowMs();
+    this.#bodies.push(body);
+    this.bytes += body.length + FRAME_OVERHEAD_BYTES;
+  }
+
+  resumeDispatch(): void {
+    const owner = this.#owner;
+    const nowMs = owner.nowMs();
+    this.behindMs += Math.min(nowMs - this.#servedAtMs, WAIT_MS_MAX);
+    this.#servedAtMs = nowMs;
+    for (let body; (body = this.#bodies[this.#head]) !== undefined;) {
+      this.#head += 1;
+      this.bytes -= body.length + FRAME_OVERHEAD_BYTES;
+      owner.handle(body);
+      if (this.isEmpty || this.#intake.yields(this)) break;
+    }
+    if (this.isEmpty) this.discard();
+    else if (this.#head > this.#bodies.length / 2) {
+      this.#bodies = this.#bodies.slice(this.#head);
+      this.#head = 0;
+    }
+    owner.shrunk();
+  }
+
+  discard(): void {
+    this.#intake.leave(this);
+    this.#bodies = [];
+    this.#head = this.bytes = this.behindMs = 0;
+  }
+}
