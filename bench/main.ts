@@ -38,8 +38,9 @@ import { measureMemory } from "./memory.ts";
 import { microNames, runMicro } from "./microbenchmarks.ts";
 import { measureMoves } from "./moves/moves.ts";
 import { parseOptions, USAGE, type BenchOptions, type Section } from "./options.ts";
+import { measureFleet } from "./overload/fleet.ts";
 import { measureOverload } from "./overload/overload.ts";
-import { holdersTable, overloadTable } from "./overload/results.ts";
+import { fleetTable, holdersTable, OVERLOAD_PARTS, overloadTable } from "./overload/results.ts";
 import { measurePeak } from "./peak/peak.ts";
 import { peakTable } from "./peak/results.ts";
 import { chartSvg, peersChart } from "./peers/chart.ts";
@@ -134,6 +135,7 @@ async function run(options: BenchOptions): Promise<void> {
     growth: null,
     peak: null,
     overload: null,
+    fleet: null,
     tenants: null,
     honest: null,
     fairness: null,
@@ -224,11 +226,19 @@ async function runSection(
       report.peak = await measurePeak({ directory, rounds, short, progress });
       show("Peak load", peakTable(report.peak));
       break;
-    case "overload":
-      report.overload = await measureOverload({ directory, rounds, short, progress });
-      show("Three times the capacity", overloadTable(report.overload));
-      show("Holders during the overload", holdersTable(report.overload));
+    case "overload": {
+      const { overloadParts = OVERLOAD_PARTS } = options;
+      if (overloadParts.includes("pipelines")) {
+        report.overload = await measureOverload({ directory, rounds, short, progress });
+        show("Three times the capacity", overloadTable(report.overload));
+        show("Holders during the overload", holdersTable(report.overload));
+      }
+      if (overloadParts.includes("fleet")) {
+        report.fleet = await measureFleet({ directory, rounds, short, progress });
+        show("Three times the capacity, from a fleet", fleetTable(report.fleet));
+      }
       break;
+    }
     case "history":
       report.history = await measureHistoryRecording({ rounds, short, progress });
       console.log(`## Cost of history\n\n${loadTable(report.history)}\n`);

@@ -5,6 +5,7 @@ import { COST_PARTS, type CostPart } from "./cost/parts.ts";
 import { CHOICES, PLAN_OPTIONS, planError, readPlan, type Plan } from "./deployments/plan.ts";
 import { CASES, selectionError, type Selection } from "./fairness/cases.ts";
 import { SCENES } from "./faults/scenes.ts";
+import { OVERLOAD_PARTS, type OverloadPart } from "./overload/results.ts";
 import { DEFAULT_PARTS, PARTS, type Part } from "./peers/parts.ts";
 import { HONEST } from "./tenants/honest.ts";
 import { WORKLOADS } from "./tenants/workloads.ts";
@@ -51,6 +52,8 @@ export interface BenchOptions {
   readonly agentParts?: readonly AgentPart[];
   /** The parts of the `cost` suite to run. Absent for all. */
   readonly costParts?: readonly CostPart[];
+  /** The parts of the `overload` suite to run. Absent for all. */
+  readonly overloadParts?: readonly OverloadPart[];
   /** The cases of the `fairness` suite to run. Absent unless that suite is named. */
   readonly cases?: Selection;
   /** The cases of the `deployments` suite to run. Absent unless that suite is named. */
@@ -71,6 +74,7 @@ const SUITE_PARTS: Partial<Record<Section, readonly string[]>> = {
   peers: PARTS,
   agent: AGENT_PARTS,
   cost: COST_PARTS,
+  overload: OVERLOAD_PARTS,
 };
 
 /** The median of fewer rounds is meaningless. */
@@ -92,7 +96,7 @@ export const USAGE = `npm run bench -- [redis|memory|micro|cost|agent|moves|back
   scale          throughput of six and nine nodes relative to three; about 9 minutes
   growth         two tenants while an overloaded cluster grows to six nodes; about 3 minutes
   peak           5,000 connections at up to 10,000 locks per second, direct and deployed; 2 minutes
-  overload       lock holders and a second tenant at three times the capacity; about 2.5 minutes,
+  overload       lock holders and a second tenant at three times the capacity; about 5 minutes,
                  and needs Python, Java and Maven
   tenants        honest tenants alone, and while another one misbehaves in several ways;
                  about 6 minutes per round
@@ -125,7 +129,8 @@ export const USAGE = `npm run bench -- [redis|memory|micro|cost|agent|moves|back
   --part <name>  runs only this part of peers; may be repeated (default: all but redis and locks):
                  ${PARTS.join(", ")};
                  or of agent: ${AGENT_PARTS.join(", ")};
-                 or of cost: ${COST_PARTS.join(", ")}
+                 or of cost: ${COST_PARTS.join(", ")};
+                 or of overload: ${OVERLOAD_PARTS.join(", ")}
   --fault <name> runs only this fault, such as leader-fsync-1s; may be repeated
   --workload <name>
                  runs only this workload of tenants, such as "large values"; may be repeated
@@ -202,7 +207,7 @@ export function parseOptions(args: readonly string[]): ParsedOptions {
     .map((section) => SUITE_PARTS[section])
     .filter((one) => one !== undefined);
   if (named !== undefined && partLists.length !== 1) {
-    return { kind: "wrong", message: "--part needs either peers, agent or cost" };
+    return { kind: "wrong", message: "--part needs either peers, agent, cost or overload" };
   }
   const unknown = named?.find((name) => !partLists.flat().includes(name));
   if (unknown !== undefined) return { kind: "wrong", message: `unknown part "${unknown}"` };
@@ -243,6 +248,10 @@ export function parseOptions(args: readonly string[]): ParsedOptions {
         named !== undefined && { costParts: COST_PARTS.filter((part) => named.includes(part)) }),
       ...(sections.includes("agent") &&
         named !== undefined && { agentParts: AGENT_PARTS.filter((part) => named.includes(part)) }),
+      ...(sections.includes("overload") &&
+        named !== undefined && {
+          overloadParts: OVERLOAD_PARTS.filter((part) => named.includes(part)),
+        }),
       ...(sections.includes("fairness") && { cases }),
       ...(sections.includes("deployments") && { plan: readPlan(values) }),
       ...(faults !== undefined && { faults }),

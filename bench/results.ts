@@ -7,7 +7,7 @@ import type { FaultRow } from "./faults/faults.ts";
 import type { FollowerResult } from "./followers/followers.ts";
 import type { Machine } from "./machine.ts";
 import type { MicroResult } from "./microbenchmarks.ts";
-import type { OverloadReport } from "./overload/results.ts";
+import type { FleetReport, OverloadReport } from "./overload/results.ts";
 import type { PeakRow } from "./peak/results.ts";
 import type { PeersReport } from "./peers/results.ts";
 import type { ComparisonRow, FigureRow, LoadRow } from "./report.ts";
@@ -43,6 +43,7 @@ export interface Report {
   growth: GrowthReport | null;
   peak: readonly PeakRow[] | null;
   overload: OverloadReport | null;
+  fleet: FleetReport | null;
   tenants: readonly TenantRow[] | null;
   honest: readonly HonestRow[] | null;
   fairness: readonly FairnessRow[] | null;

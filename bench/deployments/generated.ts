@@ -24,7 +24,7 @@ const urlOf = ({ host, clientPort }: Member): string => `rediss://${host}:${clie
 /**
  * Agents on separate hosts choose their nodes. On one host, all nodes are equally near, and a free choice would forward
  * a different share of the requests in each run. Each agent is therefore pinned to one node, unless `alwaysChoose` is set.
- * `root` selects the build of another commit. `tenants` names the tenant of each agent.
+ * `root` selects the build of another commit. `tenants` names the tenant of each agent, and may add further agents.
  */
 export function generatedDeployment({
   alwaysChoose = false,
@@ -66,10 +66,10 @@ export function generatedDeployment({
         await outputOf(onHostOf(present(all[0], "there is a member"), create));
       }
       const agents: AgentProcess[] = [];
-      for (const member of all) {
-        const tenant = present(tenants[member.id - 1], "each agent has a tenant");
+      for (const [index, tenant] of tenants.entries()) {
+        const member = present(all[index % all.length], "there is a member");
         // An agent stores its state in the directory of its configuration.
-        const file = join(directory, `agent-${member.id}`, "agent.conf");
+        const file = join(directory, `agent-${index + 1}`, "agent.conf");
         cpSync(join(directory, `app-${tenant}`), dirname(file), { recursive: true });
         const chooses = alwaysChoose || member.host !== LOOPBACK;
         if (!chooses)

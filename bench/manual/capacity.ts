@@ -3,7 +3,7 @@ import { deployedCostTable } from "../cost/deployed-results.ts";
 import { followersTable } from "../followers/table.ts";
 import type { FigureRow, LoadRow } from "../report.ts";
 import { growthTable } from "../scale/growth-results.ts";
-import { holdersTable, overloadTable } from "../overload/results.ts";
+import { fleetTable, holdersTable, overloadTable } from "../overload/results.ts";
 import { peakTable } from "../peak/results.ts";
 import { scaleTable } from "../scale/scale.ts";
 import { isolationInManual } from "../tenants/table.ts";
@@ -56,6 +56,7 @@ export const CAPACITY: Tables<Report> = {
   "six-nodes": ({ growth }) => growthTable(growth?.phases ?? []),
   overload: ({ overload }) => overloadTable(overload ?? null),
   "overload-holders": ({ overload }) => holdersTable(overload ?? null),
+  "overload-fleet": ({ fleet }) => fleetTable(fleet ?? null),
   peak: ({ peak }) => peakTable(peak ?? []),
   isolation: ({ tenants }) => isolationInManual(tenants ?? []),
   moves: ({ moves }) => pivot("load", byCase(moves, /failed requests|^p99.9 |^time/)),

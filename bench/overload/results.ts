@@ -4,7 +4,10 @@ import { errorsText } from "../peak/results.ts";
 import type { Counts } from "../peak/load.ts";
 import { thousands } from "../report.ts";
 
-/** What a holder reports. `shed` is a failed call to acquire, and `refused` one to renew or release. */
+export const OVERLOAD_PARTS = ["pipelines", "fleet"] as const;
+export type OverloadPart = (typeof OVERLOAD_PARTS)[number];
+
+/** The reports of a holder. `shed` is a failed call to acquire, and `refused` one to renew or release. */
 export const HOLDER_EVENTS = ["granted", "shed", "lost", "refused"] as const;
 export type HolderEvent = (typeof HOLDER_EVENTS)[number];
 
@@ -39,6 +42,57 @@ export interface OverloadReport {
   readonly holders: readonly HolderRow[];
 }
 
+export interface FleetPeriod extends Pick<Period, "name" | "served" | "errors" | "otherErrors"> {
+  /** Acquisitions per second, or 0 if the load waits for its replies. */
+  readonly offered: number;
+  /** The times of all replies, including errors and releases. Null without a reply. */
+  readonly p99Ms: number | null;
+  readonly otherMaxMs: number | null;
+  /** For each agent. */
+  readonly switches: readonly number[];
+  readonly hasNewLeader: boolean;
+}
+
+export interface FleetReport {
+  readonly connections: number;
+  readonly share: number;
+  /** The agents that used the killed node. */
+  readonly orphans: number;
+  /** The first one measures the capacity. */
+  readonly periods: readonly FleetPeriod[];
+  readonly holders: readonly HolderRow[];
+}
+
+export function fleetCells(period: FleetPeriod, capacity?: FleetPeriod): string[] {
+  const { name, offered, served, p99Ms, errors, otherMaxMs, otherErrors, switches } = period;
+  const share = capacity && ` (${Math.round((100 * served) / capacity.served)}%)`;
+  return [
+    name,
+    offered === 0 ? "" : thousands(offered),
+    thousands(served) + (share ?? ""),
+    milliseconds(p99Ms),
+    errorsText(errors),
+    `${milliseconds(otherMaxMs)}; ${errorsText(otherErrors)}`,
+    switches.join(" + "),
+    period.hasNewLeader ? "new" : "same",
+  ];
+}
+
+export function fleetTable(report: FleetReport | null): Table {
+  if (report === null) return { head: [], rows: [] };
+  const { connections, share, orphans, periods, holders } = report;
+  const total = (event: HolderEvent): string =>
+    thousands(holders.reduce((sum, { counts }) => sum + counts[event], 0));
+  return {
+    caption: `The flood has ${thousands(connections)} connections, and each node has ${100 * share}% of a core. The killed node served ${orphans} of the agents. The holders had ${total("granted")} grants, ${total("lost")} lost locks and ${total("refused")} failed renewals or releases.`,
+    head: [
+      ...["period", "offered", "locks/s", "p99 of all replies, ms", "errors"],
+      ...["other tenant: longest wait, ms; errors", "switches per agent", "leader"],
+    ],
+    rows: periods.map((period) => fleetCells(period, periods[0])),
+  };
+}
+
 export function periodCells(period: Period, capacity?: Period): string[] {
   const { name, served, p99Ms, errors, unanswered, otherP99Ms, otherErrors } = period;
   const share = capacity && ` (${Math.round((100 * served) / capacity.served)}%)`;
@@ -66,7 +120,7 @@ export function overloadTable(report: OverloadReport | null): Table {
   };
 }
 
-export function holdersTable(report: OverloadReport | null): Table {
+export function holdersTable(report: Pick<OverloadReport, "holders"> | null): Table {
   return {
     head: ["holders", "grants", "failed acquisitions", "lost locks", "failed renewals or releases"],
     rows: (report?.holders ?? []).map(({ name, counts }) => [

@@ -16,6 +16,8 @@ export interface Demand {
 export interface Counts {
   /** The time from the scheduled start to each grant. */
   readonly grantsMs: number[];
+  /** The time to each reply, including errors and those of releases. */
+  readonly repliesMs: number[];
   /** Failed acquisitions and releases, by the first word of their replies. */
   readonly errors: Record<string, number>;
 }
@@ -43,7 +45,7 @@ export class PeakLoad {
   #demand: Demand | null = null;
   #nextMs = 0;
   #started = 0;
-  #counts: Counts = { grantsMs: [], errors: {} };
+  #counts: Counts = { grantsMs: [], repliesMs: [], errors: {} };
 
   constructor(ports: readonly number[], { connections, holdMs, tickMs = 1 }: Shape) {
     this.connections = Array.from(
@@ -96,7 +98,7 @@ export class PeakLoad {
   /** Returns the results since the last call. */
   take(): Counts {
     const counts = this.#counts;
-    this.#counts = { grantsMs: [], errors: {} };
+    this.#counts = { grantsMs: [], repliesMs: [], errors: {} };
     return counts;
   }
 
@@ -123,8 +125,9 @@ export class PeakLoad {
   #acquire(connection: Connection, lock: Lock, scheduledMs: number, next?: () => void): void {
     const key = `lock:${this.#started++}`;
     connection.send(lock.acquire(key), (reply) => {
+      const nowMs = performance.now();
+      this.#counts.repliesMs.push(nowMs - scheduledMs);
       if (this.#succeeded(reply, lock.granted)) {
-        const nowMs = performance.now();
         this.#counts.grantsMs.push(nowMs - scheduledMs);
         this.#holds.push({ connection, lock, key, untilMs: nowMs + this.#holdMs });
       }
@@ -135,7 +138,9 @@ export class PeakLoad {
   #release(hold: Hold, step = 0): void {
     const command = hold.lock.release[step];
     if (command === undefined) return;
+    const sentMs = performance.now();
     hold.connection.send(command(hold.key), (reply) => {
+      this.#counts.repliesMs.push(performance.now() - sentMs);
       if (this.#succeeded(reply, ":1", " on release")) this.#release(hold, step + 1);
     });
   }

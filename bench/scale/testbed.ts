@@ -92,9 +92,18 @@ export class Testbed {
   }
 
   async limit(pids: readonly number[], share: number): Promise<void> {
-    const args = ["--import", "tsx", LIMITER, ...[share, ...pids].map(String)];
-    const limiter = new ManagedProcess({ command: process.execPath, args });
-    this.#cleanUps.push(async () => limiter.end("SIGTERM"));
-    await limiter.until(() => limiter.stdout.includes("ready"));
+    const limiter = await startLimiter(pids, share);
+    this.#cleanUps.push(async () => limiter[Symbol.asyncDispose]());
   }
+}
+
+/** Limits the main thread of each process to a share of one core, until the result is disposed of. */
+export async function startLimiter(
+  pids: readonly number[],
+  share: number,
+): Promise<AsyncDisposable> {
+  const args = ["--import", "tsx", LIMITER, ...[share, ...pids].map(String)];
+  const limiter = new ManagedProcess({ command: process.execPath, args });
+  await limiter.until(() => limiter.stdout.includes("ready"));
+  return { [Symbol.asyncDispose]: async () => void (await limiter.end("SIGTERM")) };
 }

@@ -186,12 +186,36 @@ suite(
 
     test("the overload suite reports each period and each kind of holder", async () => {
       await withTemporaryDirectory(async (directory) => {
-        const found = rows(await output(["overload", "--short", "--dir", directory]));
+        const found = rows(
+          await output(["overload", "--part", "pipelines", "--short", "--dir", directory]),
+        );
 
         const names = found.map(([name]) => name);
         assert.equal(names.slice(0, 5), ["period", "capacity", "to 0.5 s", "to 1 s", "holders"]);
         assert.is(found.length, 5 + 8);
         for (const [name, grants] of found.slice(5)) assert.ok(Number(grants) >= 2, name);
+        assert.equal(readdirSync(directory), []);
+      });
+    });
+
+    test("the overload of a fleet reports each period, and the switches after a failure", async () => {
+      await withTemporaryDirectory(async (directory) => {
+        const args = ["overload", "--part", "fleet", "--short", "--dir", directory];
+        const found = rows(await output(args));
+
+        assert.equal(
+          found.slice(1).map(([name]) => name),
+          [
+            "capacity",
+            "before",
+            "flood, to 0.5 s",
+            "recovery",
+            "after",
+            "high load",
+            "a node is killed",
+          ],
+        );
+        assert.match(found.at(-1)?.[6] ?? "", /^[1-9]/);
         assert.equal(readdirSync(directory), []);
       });
     });
