@@ -26,22 +26,18 @@ export async function withTestAgent(
   const clients: RespClient[] = [];
   let isDeaf = false;
   let greetings = 0;
-  let ticks = 0;
-  // The agent's time passes only while it has no node, so that a busy machine causes no switch of its own.
-  let hasNode = (): boolean => false;
+  // The agent's time passes only after it has lost its node. On a busy machine, it would otherwise switch by itself, or
+  // replace a second link to the same node while a test counts connections.
+  let isClockStopped = (): boolean => true;
   let [nowMs, readAtMs] = [0, performance.now()];
   const monotonicMs = (): number => {
     const elapsedMs = performance.now() - readAtMs;
     readAtMs += elapsedMs;
-    return (nowMs += hasNode() ? 0 : elapsedMs);
+    return (nowMs += isClockStopped() ? 0 : elapsedMs);
   };
   const agent = new Agent(ports.map(String), {
     ...SYSTEM_PORTS,
     clock: { monotonicMs },
-    scheduler: {
-      ...SYSTEM_PORTS.scheduler,
-      after: (delayMs, task) => ((ticks += 1), SYSTEM_PORTS.scheduler.after(delayMs, task)),
-    },
     login: () => login,
     report: (event) => void events.push(event),
     dial: (address, receiver) => {
@@ -55,18 +51,14 @@ export async function withTestAgent(
       return pipeOf(socket);
     },
   });
-  hasNode = () => agent.isReady;
   const listener = createServer({ allowHalfOpen: true, noDelay: true }, (socket) =>
     forwardEvents(socket, agent.accept(pipeOf(socket), socket.remotePort ?? 0)),
   );
   await once(listener.listen(0, "127.0.0.1"), "listening");
   const { port } = listener.address() as AddressInfo;
   try {
-    const isLinked = (): boolean => agent.isReady && greetings >= links.size;
-    await until("the agent has all its links", isLinked);
-    // The next tick may replace a second link to the same node. No later one does, because the clock has stopped.
-    const earlierTicks = ticks;
-    await until("the links are final", () => ticks > earlierTicks && isLinked());
+    await until("the agent has all its links", () => agent.isReady && greetings >= links.size);
+    isClockStopped = () => agent.isReady;
     await body({
       port,
       events,
