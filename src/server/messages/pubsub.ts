@@ -43,6 +43,8 @@ export interface Recipients {
   readonly sessions?: ReadonlySet<object> | undefined;
 }
 
+type Follower = (kind: SubscriptionKind, name: string, isAdded: boolean) => void;
+
 type Index = NameMap<Listeners>;
 
 /** The subscriptions of one tenant, or of all clients without one. */
@@ -65,6 +67,7 @@ export class PubSub implements Subscriptions {
   readonly #patterns: Index = new NameMap();
   readonly #shardChannels: Index = new NameMap();
   readonly #memberships = new Map<Subscriber, Memberships>();
+  readonly #followers = new WeakMap<Subscriber, Follower>();
   #bytes = 0;
   /** By the database of the tenant; 0 for no tenant. */
   readonly #usage = new Map<number, Usage>();
@@ -138,6 +141,13 @@ export class PubSub implements Subscriptions {
   /** Returns the qualified names to which a client is subscribed, or undefined if there are none. */
   subscriptionsOf(subscriber: Subscriber): Record<SubscriptionKind, Iterable<string>> | undefined {
     return this.#memberships.get(subscriber);
+  }
+
+  /** Reports the qualified names to which a client is subscribed, and then every change. A client has one follower. */
+  follow(subscriber: Subscriber, follower: Follower): void {
+    this.#followers.set(subscriber, follower);
+    for (const kind of KINDS)
+      for (const name of this.#memberships.get(subscriber)?.[kind] ?? []) follower(kind, name, true);
   }
 
   /** True if a message for the tenant with this database, or 0 for none, has not reached all its subscribers yet. */
@@ -351,6 +361,7 @@ export class PubSub implements Subscriptions {
     const mine = memberships[kind];
     if (mine.has(name)) return;
     mine.add(name);
+    this.#followers.get(subscriber)?.(kind, name, true);
     this.#bytes += name.length + SUBSCRIPTION_OVERHEAD_BYTES;
     const usage = this.#usageOf(ownerOf(name));
     usage.bytes += name.length + SUBSCRIPTION_OVERHEAD_BYTES;
@@ -380,6 +391,7 @@ export class PubSub implements Subscriptions {
     const memberships = this.#memberships.get(subscriber);
     if (memberships === undefined) return;
     if (!memberships[kind].delete(name)) return;
+    this.#followers.get(subscriber)?.(kind, name, false);
     this.#bytes -= name.length + SUBSCRIPTION_OVERHEAD_BYTES;
     const usage = this.#usageOf(ownerOf(name));
     usage.bytes -= name.length + SUBSCRIPTION_OVERHEAD_BYTES;

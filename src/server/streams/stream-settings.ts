@@ -9,9 +9,10 @@ import type { Message } from "../messages/subscriber.ts";
 import { Frame } from "../messages/subscriber.ts";
 import { MessageCursor } from "./message-cursor.ts";
 import type { MessageLog } from "./message-log.ts";
+import { RecordedSubscriptions } from "./recorded-subscriptions.ts";
 import { StreamMessages } from "./stream-messages.ts";
 import type { StreamState } from "./stream-state.ts";
-import { decodeState, encodeState, LOCK_PUSHES, restoreVersions } from "./stream-state.ts";
+import { captureState, decodeState, LOCK_PUSHES, restoreVersions } from "./stream-state.ts";
 import type { StreamWaits } from "./stream-waits.ts";
 
 export interface SettingsHost {
@@ -31,7 +32,9 @@ export class StreamSettings {
   /** Null unless the connection is a subscriber. */
   messages: StreamMessages | null = null;
   #hasPushesInState = false;
-  #unsentState: Uint8Array | null = null;
+  #subscriptions: RecordedSubscriptions | null = null;
+  /** Of the states between two frames, only the last is encoded. */
+  #unsentState: (() => Uint8Array) | null = null;
   readonly #host: SettingsHost;
   readonly #waits: StreamWaits;
 
@@ -81,23 +84,25 @@ export class StreamSettings {
   /** Records the connection's present state. It must have no open transaction. */
   record(connection: Connection): void {
     const host = this.#host;
-    const subscriptions = host.pubsub.subscriptionsOf(connection);
+    const isSubscribed = host.pubsub.subscriptionsOf(connection) !== undefined;
+    if (isSubscribed) this.#subscriptions ??= new RecordedSubscriptions(host.pubsub, connection);
+    this.#subscriptions?.update();
     if (this.#waits.hasPushes) this.#waits.updatePushes(connection);
     this.#hasPushesInState = this.#waits.hasPushes;
-    this.#unsentState = encodeState({
+    this.#unsentState = captureState({
       hasLockPushes: this.#hasPushesInState,
       session: connection.session,
       login: this.ownLogin,
-      subscriptions,
+      subscriptions: this.#subscriptions,
     });
     this.isResumable = this.#unsentState !== null;
-    if (subscriptions === undefined) this.messages = null;
+    if (!isSubscribed) this.messages = null;
     else this.messages ??= new StreamMessages(connection, host, host.messages.published());
   }
 
   /** Returns the recorded state if the agent does not have it yet, and otherwise null. */
   takeState(): Uint8Array | null {
-    const state = this.#unsentState;
+    const state = this.#unsentState?.() ?? null;
     this.#unsentState = null;
     return state;
   }
