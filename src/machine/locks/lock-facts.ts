@@ -109,3 +109,15 @@ export function lastDeadline(item: Item): Millis {
   }
   return last;
 }
+
+/** Returns the time of the oldest hold's grant. */
+export function heldSinceMs(item: Item): Millis {
+  return (firstOf(item.content?.holds) ?? firstOf(lockOf(item)?.sharedHolders) ?? item).sinceMs;
+}
+
+/** The maps of holders are in the order of their grants, or of their rows after a restart. */
+export function firstOf<Hold>(
+  holds: { values(): Iterator<Hold, undefined> } | null = null,
+): Hold | undefined {
+  return holds?.values().next().value;
+}

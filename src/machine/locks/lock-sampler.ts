@@ -3,11 +3,10 @@ import type { Millis } from "../../base/ids.ts";
 import type { DenialKind, LockEventKind } from "../events.ts";
 import type { Database } from "../keyspace/database.ts";
 import type { Item } from "../keyspace/item.ts";
-import { isLock, lockOf } from "./lock-facts.ts";
+import { heldSinceMs, isLock, lockOf } from "./lock-facts.ts";
 import type { Waiter } from "./lock-records.ts";
 import { Place } from "./lock-records.ts";
 import type { LockSamples, SampleKind } from "./lock-samples.ts";
-import { heldSinceMs } from "./lock-summary.ts";
 
 interface Host {
   readonly nowMs: Millis;

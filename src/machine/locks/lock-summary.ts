@@ -5,7 +5,7 @@ import { REDLOCK_LOCKS_DATABASE } from "../../base/limits.ts";
 import type { Item } from "../keyspace/item.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { formatToken } from "./format-token.ts";
-import { clientOfHold, earlier, isLock, lockOf } from "./lock-facts.ts";
+import { clientOfHold, earlier, firstOf, isLock, lockOf } from "./lock-facts.ts";
 import { holderCount } from "./lock-holders.ts";
 import { Place } from "./lock-records.ts";
 
@@ -50,18 +50,6 @@ export function lockSummary(
     waiters: queue?.size ?? 0,
     waitedMs: first === null || first instanceof Place ? null : nowMs - first.arrivedMs,
   };
-}
-
-/** Returns the time of the oldest hold's grant. */
-export function heldSinceMs(item: Item): Millis {
-  return (firstOf(item.content?.holds) ?? firstOf(lockOf(item)?.sharedHolders) ?? item).sinceMs;
-}
-
-/** The maps of holders are in the order of their grants, or of their rows after a restart. */
-function firstOf<Hold>(
-  holds: { values(): Iterator<Hold, undefined> } | null = null,
-): Hold | undefined {
-  return holds?.values().next().value;
 }
 
 function oldestHolder(item: Item, nowMs: Millis): HolderSummary {
