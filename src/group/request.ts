@@ -21,7 +21,7 @@ export interface RequestContext {
   readonly witness?: KeyWitness | null;
   /** Receives the progress of the operation, if tracing is enabled. */
   readonly trace?: RequestTrace | null;
-  /** True once the client has given up. It may have retried on another node, so a write must not be started any more. */
+  /** True once the client has given up. It may have retried on another node, so a write must no longer be started. */
   readonly isAbandoned?: boolean;
 }
 

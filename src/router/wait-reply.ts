@@ -11,7 +11,7 @@ import { isUnknown, mayHaveFailed } from "../group/reply-outcome.ts";
 import { UNDO } from "../machine/locks/cancel.ts";
 import { isNegative } from "./lock-replies.ts";
 
-/** What a cancellation has left of a request. `kept` is a result that stays in effect. */
+/** The state of a request after its cancellation. `kept` is a result that stays in effect. */
 export type Outcome = "nothing-left" | "unknown" | { readonly kept: Reply };
 
 export type Ending =

@@ -144,7 +144,7 @@ interface DurableGroup {
   rows: Map<number, Uint8Array>;
 }
 
-/** What a node has on its disk. */
+/** The contents of a node's disk. */
 export class TestDisk implements Storage {
   readonly logEnd = 0;
   readonly groups: DurableGroup[] = [];

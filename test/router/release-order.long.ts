@@ -1,4 +1,4 @@
-/** What the order of releases [S12] costs a connection. `sim/release-order.long.ts` checks the order itself. */
+/** The cost of the order of releases [S12] for a connection. `sim/release-order.long.ts` checks the order itself. */
 import * as assert from "uvu/assert";
 import { isFailure } from "../sim/agents/ledger.ts";
 import { Stage, TAG } from "../sim/schedules/stage.ts";

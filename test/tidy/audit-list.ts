@@ -8,7 +8,7 @@ export type FileNames = Readonly<Record<string, string>>;
 
 export interface Part {
   readonly title: string;
-  /** What the reader should be convinced of after this part. */
+  /** The claim that the reader should check in this part. */
   readonly claim: string;
   readonly labels: string;
   readonly files: FileNames;

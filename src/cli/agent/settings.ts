@@ -18,7 +18,7 @@ import type { OwnCertificates } from "./trust-check.ts";
 /** The interval at which the files are checked for changes. Unlike events, polling notices a replaced symbolic link. */
 const WATCH_MS = 1_000;
 
-/** What the agent needs to reach the cluster. */
+/** The settings with which the agent reaches the cluster. */
 export interface Access {
   readonly target: Target;
   readonly addresses: readonly string[];

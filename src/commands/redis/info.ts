@@ -52,7 +52,7 @@ const LOADED: readonly Field[] = [
   ["aof_enabled", 1],
 ];
 
-/** What a tenant's users see of each section. It reveals nothing about other tenants. */
+/** The part of each section that a tenant's users see. It reveals nothing about other tenants. */
 const TENANT_FIELDS: Readonly<Record<string, Section["fields"] | "all">> = {
   Server: "all",
   Memory: (server, { db }) => [...usedMemory(server.tenants.usage(db).bytes), NO_EVICTION],

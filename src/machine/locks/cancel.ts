@@ -1,7 +1,7 @@
 /**
  * Cancels a lock request, and reports what is left of it [L20].
  *
- * A waiter and a new hold can be removed. What a request has done to an earlier hold of its owner cannot be undone: it may
+ * A waiter and a new hold can be removed. A request's change to an earlier hold of its owner cannot be undone: it may
  * have downgraded that hold, raised its count or changed its binding, and the hold may have ended as a result.
  */
 import type { Reply } from "../../base/reply.ts";

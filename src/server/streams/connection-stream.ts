@@ -1,4 +1,4 @@
-/** What a `Connection` tells its stream, if it comes through an agent. */
+/** The interface between a `Connection` and its stream, if it comes through an agent. */
 import type { CommandName } from "../../base/identity/command-name.ts";
 import type { Millis } from "../../base/ids.ts";
 import type { Reply } from "../../base/reply.ts";

@@ -12,7 +12,7 @@ const LEASE_MS = 3_000;
 /** With several groups, these are often in different ones. */
 const [LOCK, DATA] = ["{lock}guard", "{a}guarded"];
 
-/** What the applications of one team have seen. */
+/** The observations of one team's applications. */
 class Sightings {
   /** The values whose writes have succeeded during the lease of their holder. */
   readonly guarded = new Set<string>();

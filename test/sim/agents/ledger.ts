@@ -109,7 +109,7 @@ class QueueOrder {
   }
 }
 
-/** What the applications of one database share. */
+/** The shared state of one database's applications. */
 export class Ledger {
   readonly messages = new Map<string, Message>();
   readonly queue = new QueueOrder();

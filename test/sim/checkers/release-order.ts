@@ -1,4 +1,4 @@
-/** What the checkers of pipelined releases have in common. */
+/** The common part of the checkers of pipelined releases. */
 import { FEATURES } from "../../../src/machine/feature-level.ts";
 import type { SimNode } from "../sim-node.ts";
 

@@ -92,7 +92,7 @@ const ABOUT_LOCK =
 const REFUSED = /^(?:TRYAGAIN|CLUSTERDOWN|MISCONF|WRONGCLUSTER|ERR syntax error: SEQ needs) /;
 const UNKNOWN = /^UNKNOWN /;
 
-/** What a client does next when its call has ended. */
+/** A client's next step after its call has ended. */
 type Next = (call: LockCall) => void;
 
 /** The range of a client's reply timeout, in addition to the wait time that it requested. */
