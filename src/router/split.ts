@@ -8,14 +8,20 @@ import { isError } from "../base/reply.ts";
 import { firstError, mergeOk, mergeSum } from "../commands/plans.ts";
 import type { EvalOperation, KeysOperation, Operation } from "../machine/operation.ts";
 import { groupBy } from "../base/collections/group-by.ts";
+import type { BatchItem } from "./batch-scripts.ts";
 import { batchItemsOf, batchOf } from "./batch-scripts.ts";
 import type { RoutedSink } from "./lane.ts";
+import type { Scripts } from "./scripts.ts";
 
 type Splittable = KeysOperation | EvalOperation;
 
-export function isSplittable(operation: Operation): boolean {
+function itemsOf(script: EvalOperation, scripts: Scripts): readonly BatchItem[] | null {
+  return batchItemsOf(script, script.body ?? scripts.body(script.sha));
+}
+
+export function isSplittable(operation: Operation, scripts: Scripts): boolean {
   const { kind } = operation;
-  if (kind === "eval") return batchItemsOf(operation) !== null;
+  if (kind === "eval") return itemsOf(operation, scripts) !== null;
   return kind === "delete" || kind === "exists" || kind === "touch" || kind === "mget";
 }
 
@@ -23,17 +29,19 @@ export function isSplittable(operation: Operation): boolean {
 export function split(
   whole: Operation,
   sink: RoutedSink,
+  scripts: Scripts,
   groupOf: (db: number, key: string) => GroupId,
 ): readonly { readonly operation: Operation; readonly sink: RoutedSink }[] {
   const operation = whole as Splittable;
   const items =
     operation.kind === "eval"
-      ? (batchItemsOf(operation) ?? [])
+      ? (itemsOf(operation, scripts) ?? [])
       : operation.keys.map((key) => ({ keys: [key], args: [] }));
   const byGroup = groupBy(items.entries(), ([, { keys }]) => groupOf(operation.db, keys[0] ?? ""));
   const replies: Reply[] = [];
   const values = items.map((): Reply => null);
   const merged = (): Reply => {
+    if (operation.kind === "eval" && replies.every((reply) => reply === null)) return null;
     if (operation.kind === "mget" || operation.kind === "eval")
       return firstError(replies) ?? values;
     return operation.kind === "delete" && replies.some(isError)
@@ -45,7 +53,7 @@ export function split(
     return {
       operation:
         operation.kind === "eval"
-          ? batchOf(operation, own)
+          ? batchOf(operation, items, own)
           : { ...operation, keys: own.flatMap(({ keys }) => keys) },
       sink: {
         context: sink.context,

@@ -10,6 +10,13 @@ import { Answer } from "../replica/world.ts";
 const LOCK = "6a3d31570dc6f4b0bd32bcdc8e75667747c6f635";
 const OLD_READ_LOCK = "1affef780a01e1406cb1968c62918f618d10d6a3";
 const READ_LOCK = "38d2b478dfbe264ab67c221b7e4be62245f00ba0";
+const FAIR_WAITERS = "06daf4d397ae38bffd2c85a2a01394011f537908";
+
+const OWNER = "0b7e2c1a-5d3f-4a8e-9c60-1f2e3d4c5b6a:41";
+const UNLISTED = `local held = {} for at = 1, #KEYS do
+  if redis.call("pexpire", KEYS[at], ARGV[1]) == 1 and ARGV[at + 1] then table.insert(held, 1)
+  else table.insert(held, 0) end
+end return held`;
 
 /** Replies for each lock with its name and all arguments of the call. Names are the keys without a hash tag. */
 const scripts: ScriptEngine = {
@@ -58,6 +65,34 @@ suite("router/batch-scripts", (test) => {
       "b: 500 1 B",
     ]);
     assert.not.ok(hasMoved(world));
+  });
+
+  test("every part gets all leading arguments, and a batch without a reply returns nil", () => {
+    const calls = new Set<string>();
+    const world = ClusterWorld.ready({
+      scripts: {
+        compile: () => null,
+        run: ({ args }) => (calls.add(args.join(" ")), { kind: "done", reply: null }),
+      },
+    });
+
+    assert.is(run(world, FAIR_WAITERS, "x{a} y{a} x{b} y{b}", "5 9 2 A1 A2 1 B"), null);
+    assert.equal([...calls].sort(), ["5 9 1 B", "5 9 2 A1 A2"]);
+    assert.not.ok(hasMoved(world));
+  });
+
+  test("an unlisted revision is split if its text shows a batch and its owners are Redisson's", () => {
+    const sha = "1".repeat(40);
+    const world = ClusterWorld.ready({ scripts });
+
+    for (const body of [UNLISTED, null]) {
+      const reply = run(world, sha, "a b", `500 ${OWNER} ${OWNER}`, body);
+      assert.equal(reply, [`a: 500 ${OWNER}`, `b: 500 ${OWNER}`]);
+    }
+    assert.not.ok(hasMoved(world));
+
+    assert.equal(run(world, sha, "a b", "500 A B", UNLISTED), ["a: 500 A B", "b: 500 A B"]);
+    assert.ok(hasMoved(world));
   });
 
   test("[S1] a late copy of a named batch renews nothing, and gets the replies of all parts", () => {

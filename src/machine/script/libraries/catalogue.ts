@@ -8,7 +8,14 @@ import type { NativeScript } from "../native-programs.ts";
 import { normalForm } from "../normal-form.ts";
 import { readShebang } from "../shebang.ts";
 import { LIBRARIES } from "./all.ts";
-import type { Acquisition, LibraryScript, NxScript, ScriptPurpose } from "./library.ts";
+import { batchLayoutOf } from "./batch-loop.ts";
+import type {
+  Acquisition,
+  BatchLayout,
+  LibraryScript,
+  NxScript,
+  ScriptPurpose,
+} from "./library.ts";
 import { companionOf, libraryOfLock } from "./names.ts";
 
 /** The longest known acquire script has about 3 KB. */
@@ -31,6 +38,8 @@ export interface ScriptFacts {
   readonly acquisition: Acquisition | null;
   /** Set if the script matches one of `Library.upkeepPatterns`. The lock is its first key. */
   readonly upkeep: Pick<Acquisition, "ttl"> | null;
+  /** The layout that the text shows. See {@link batchLayoutOfCall}. */
+  readonly batch: BatchLayout | null;
 }
 
 export interface ListedScript extends LibraryScript {
@@ -87,6 +96,17 @@ export function identifyCall(call: ScriptCall): Pick<ScriptFacts, "library" | "p
   return { library, purpose: script?.purpose ?? null };
 }
 
+/**
+ * Returns the layout of a call that may run in parts. For an unlisted script, the text must show that its locks are
+ * independent, and the last argument must be an owner of a library that expects no atomicity.
+ */
+export function batchLayoutOfCall({ sha, body, args }: ScriptCall): BatchLayout | null {
+  const listed = listedScript(sha)?.batch;
+  if (listed !== undefined) return listed;
+  if (body === null || libraryOfLock("", args.slice(-1))?.dividesBatches !== true) return null;
+  return recognise(sha, body).batch;
+}
+
 function examine(sha: string, body: string): ScriptFacts {
   byForm ??= new Map(
     LISTED.flatMap((script) =>
@@ -113,6 +133,7 @@ function examine(sha: string, body: string): ScriptFacts {
     nx: script?.nx ?? null,
     acquisition: matched?.acquisition ?? null,
     upkeep: matchUpkeepPattern(text),
+    batch: text.includes("#keys") ? batchLayoutOf(body) : null,
   };
 }
 

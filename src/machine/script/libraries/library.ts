@@ -17,6 +17,8 @@ export interface Library {
   readonly dataKeys?: RegExp;
   /** Matches the owners that the library generates. Give it only if no other program has that format. */
   readonly owner?: RegExp;
+  /** True if the library divides its batch renewals by hash slot in a Redis Cluster, and so expects no atomicity. */
+  readonly dividesBatches?: boolean;
   /** The ways in which a healthy holder ends its hold. */
   readonly endings: readonly HoldEnding[];
 }
@@ -88,12 +90,14 @@ export interface NxScript {
  * A script that renews a batch of locks, each independently of the others.
  *
  *     KEYS    the keys of lock 1, the keys of lock 2, …
- *     ARGV    the lease, the arguments of lock 1, the arguments of lock 2, …
- *     reply   an array with one element per lock
+ *     ARGV    the leading arguments, the arguments of lock 1, the arguments of lock 2, …
+ *     reply   an array with one element per lock, or nil
  */
 export interface BatchLayout {
-  /** If true, each lock has a second key: the prefix of undeclared keys that the script also renews. */
-  readonly hasPrefix: boolean;
+  /** The number of arguments that apply to all locks, such as the lease. */
+  readonly leadingArgs: number;
+  /** The number of keys of each lock. */
+  readonly keys: number;
   /** If true, a lock's first argument counts its remaining arguments. Otherwise each lock has one argument. */
   readonly isCounted: boolean;
 }

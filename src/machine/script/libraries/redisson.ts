@@ -52,11 +52,11 @@ export const redisson: Library = {
   scripts: [
     { purpose: "acquire", shas: ["149c5a8bf18676fd99e9e6e24923bd64d9b62f94"], hashProgram: lock },
     { purpose: "release", shas: ["6866459238a13a701d42f4971f12d9f3a50e2442"], hashProgram: unlock },
-    // The watchdog of 3.44 to 4.8: RLock, and the fair, fenced and write locks.
+    // The watchdog of 3.44 to 4.9: RLock, and the fair, fenced and write locks.
     {
       purpose: "renew",
       shas: ["6a3d31570dc6f4b0bd32bcdc8e75667747c6f635"],
-      batch: { hasPrefix: false, isCounted: false },
+      batch: { leadingArgs: 1, keys: 1, isCounted: false },
     },
     // The watchdog of the read lock: 3.44 to 3.52, and 4.0.
     {
@@ -65,13 +65,22 @@ export const redisson: Library = {
         "1affef780a01e1406cb1968c62918f618d10d6a3",
         "d6564f42b98d6eece0e940a478ee248f80b8a90a",
       ],
-      batch: { hasPrefix: true, isCounted: false },
+      batch: { leadingArgs: 1, keys: 2, isCounted: false },
     },
-    // The same in 4.8.
+    // The same in 4.8 and 4.9.
     {
       purpose: "renew",
-      shas: ["38d2b478dfbe264ab67c221b7e4be62245f00ba0"],
-      batch: { hasPrefix: true, isCounted: true },
+      shas: [
+        "38d2b478dfbe264ab67c221b7e4be62245f00ba0",
+        "460fc07f13986fe65befb09ee5e5dbc7e5a5c3c3",
+      ],
+      batch: { leadingArgs: 1, keys: 2, isCounted: true },
+    },
+    // From 4.9 on, the waiters of a fair lock renew their places.
+    {
+      purpose: "renew",
+      shas: ["06daf4d397ae38bffd2c85a2a01394011f537908"],
+      batch: { leadingArgs: 2, keys: 2, isCounted: true },
     },
     // The other scripts of 4.8 and 4.9.
     {
@@ -107,8 +116,6 @@ export const redisson: Library = {
         "2298b02cc67a89f2a638e47503db3675c73d77f5",
         "935362a31ac5b3d6f7c5c3f1e26d9a012f87f2bd",
         "a037e37e96d5a4a94ecf9120229bd703af1cd7f4",
-        "460fc07f13986fe65befb09ee5e5dbc7e5a5c3c3",
-        "06daf4d397ae38bffd2c85a2a01394011f537908",
       ],
     },
     {
@@ -196,5 +203,6 @@ export const redisson: Library = {
   dataKeys: /redisson__/,
   // A client ID and a thread ID. Reactive code uses a random number for the latter, which may be negative.
   owner: /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}:-?\d+(?::write)?$/,
+  dividesBatches: true,
   endings: ["remove", "return"],
 };
