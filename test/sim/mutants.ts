@@ -690,7 +690,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     title: "WATCH misses a vote that came and went [W3]",
     file: "machine/watch/missing-keys.ts",
-    find: "if (this.#otherLogOf(db) === 0 && !isHelperName(key))",
+    find: "if (this.#otherLogOf(db) === 0 && !isHelperName(key, this.#host.level))",
     replace: "if (db < 0)",
     flags: ["--tenant", "--faults=crash"],
   },

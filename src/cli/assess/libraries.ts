@@ -55,7 +55,7 @@ export function identify(
 
 /** True for a key or channel that a lock library uses besides the lock itself. */
 export function isLockHelper(name: string): boolean {
-  return isHelperName(name) || REDISSON_NAME.test(name);
+  return isHelperName(name, Infinity) || REDISSON_NAME.test(name);
 }
 
 export function isQueueKey(key: string): boolean {

@@ -24,6 +24,7 @@ const MARKER_NAMES = 4;
 const COUNT = /^\d{1,9}$/;
 
 interface Keys {
+  readonly level: number;
   readonly nowMs: Millis;
   database(db: number): Database;
 }
@@ -36,7 +37,7 @@ function isShortLived(deadlineMs: Millis, nowMs: Millis): boolean {
 export function markerBytesMax(keys: Keys, records: readonly UndoRecord[]): number {
   let [holds, bytes] = [0, 0];
   for (const [{ key, content }, change] of holdChanges(keys, records)) {
-    if (content?.type === "list" || isHelperCollection(key)) continue;
+    if (content?.type === "list" || isHelperCollection(key, keys.level)) continue;
     holds += change;
     if (change < 0) bytes += MARKER_BYTES + MARKER_NAMES * key.length;
   }

@@ -17,6 +17,8 @@ export interface NativeScript {
   readonly program: NativeProgram;
   /** The source line of each command call in the script. */
   readonly callLines: readonly number[];
+  /** Below this feature level, the script runs in Lua. */
+  readonly level?: number | undefined;
 }
 
 /** A script with more keys runs in Lua, where its steps are counted. */

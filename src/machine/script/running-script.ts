@@ -86,6 +86,10 @@ export class RunningScript implements ScriptHost, DirectCommands {
     this.#readOnly = script.readOnly;
   }
 
+  get level(): number {
+    return this.#keyspace.level;
+  }
+
   call(args: readonly string[]): Reply {
     this.#calls += 1;
     const reply = this.#noteLimit(this.#call(args));

@@ -110,7 +110,7 @@ export class MissingKeys {
       if (this.#host.databaseIfInUse(db)?.get(key) !== undefined) return true;
       const version = this.#parse(text, db);
       if (version === null || !addSearch(db, key, version, version.position)) return true;
-      const other = isHelperName(key) ? null : this.#otherLogOf(db);
+      const other = isHelperName(key, this.#host.level) ? null : this.#otherLogOf(db);
       if (other === null) continue;
       const items =
         db === 0 ? keysOnPorts(this.#host, key) : [this.#host.databaseIfInUse(0)?.get(key)];
@@ -149,7 +149,7 @@ export class MissingKeys {
   deleted({ db, key }: Pick<Item, "db" | "key">): void {
     if (!this.#records(db)) return;
     this.deletions.add(db, markOfKey(db, key));
-    if (this.#otherLogOf(db) === 0 && !isHelperName(key))
+    if (this.#otherLogOf(db) === 0 && !isHelperName(key, this.#host.level))
       this.deletions.add(REDLOCK_LOCKS_DATABASE, markOfKey(REDLOCK_LOCKS_DATABASE, key));
   }
 

@@ -533,6 +533,14 @@ suite("machine/port-exclusion", (test) => {
       for (const reply of rig.at([1, MAIN, 2], line)) assert.not.ok(isError(reply), line);
   });
 
+  test("the liveness set of Redisson's fair lock is independent on each port from its feature level on", () => {
+    const failures = (level: number) =>
+      new Ports(0, { level }).at([1, MAIN, 2], "zadd redisson_lock_alive:{k} 1 me").filter(isError);
+
+    assert.is(failures(FEATURES.newerLibraries).length, 0);
+    assert.is(failures(FEATURES.newerLibraries - 1).length, 1);
+  });
+
   test("keys from below the feature level can be renewed, and then exclude others [V9]", () => {
     const rig = new Ports(0, { level: FEATURES.portKeys - 1 });
     assert.equal(rig.at([MAIN, 1], "hset k alice 1"), [1, 1]);

@@ -7,6 +7,7 @@
 import fc from "fast-check";
 import * as assert from "uvu/assert";
 import type { Reply } from "../../../src/base/reply.ts";
+import { FEATURES } from "../../../src/machine/feature-level.ts";
 import { createLuaEngine } from "../../../src/machine/script/engine.ts";
 import { normalForm } from "../../../src/machine/script/normal-form.ts";
 import { recognise } from "../../../src/machine/script/libraries/catalogue.ts";
@@ -110,6 +111,21 @@ suite(
       for (const { client, body, native } of clientScripts) {
         assert.is(nativeOf(body) !== null, native, client);
       }
+    });
+
+    test("a program runs only from its feature level on", async () => {
+      const engine = await newEngine();
+      const newer = clientScripts.filter(({ client }) => client.startsWith("redis-py 8.2"));
+      const isLua = (body: string, level: number): boolean => {
+        let steps = 0;
+        const host = { level, call: () => null, spent: (spent: number) => void (steps += spent) };
+        runScript(engine, { body, keys: ["a"], args: ["token", "1000", "0"] }, host);
+        return steps > 0;
+      };
+      const at = (level: number) => newer.map(({ body }) => isLua(body, level));
+
+      assert.equal(at(FEATURES.newerLibraries - 1), [true, true]);
+      assert.equal(at(FEATURES.newerLibraries), [false, false]);
     });
 
     test("the catalogue's cache is limited in bytes, so long scripts cannot fill the heap", () => {

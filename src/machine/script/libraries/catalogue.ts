@@ -119,7 +119,7 @@ function examine(sha: string, body: string): ScriptFacts {
   const shebang = readShebang(body);
   const form = "text" in shebang || shebang.noWrites ? null : normalForm(shebang.source);
   const script = byForm.get(form?.text ?? "") ?? BY_SHA.get(sha);
-  const { program, hashProgram } = script ?? {};
+  const { program, level, hashProgram } = script ?? {};
   const text = patternText(body);
   const matched = matchAcquirePattern(text);
   return {
@@ -127,7 +127,8 @@ function examine(sha: string, body: string): ScriptFacts {
     shebang,
     library: (BY_SHA.get(sha) ?? script ?? matched)?.library ?? null,
     purpose: script?.purpose ?? (matched === null ? null : "acquire"),
-    native: program === undefined || form === null ? null : { program, callLines: form.callLines },
+    native:
+      program === undefined || form === null ? null : { program, level, callLines: form.callLines },
     isUnlock: script?.isUnlock === true,
     hashNative: hashProgram === undefined ? null : { program: hashProgram, callLines: [1] },
     nx: script?.nx ?? null,

@@ -13,6 +13,7 @@ export interface Library {
   /** The keys of the library's locks with default settings. Without it, the key is the name that the application chose. */
   readonly lockKeys?: readonly NameRule[];
   readonly companions?: readonly Companion[];
+  readonly bookkeeping?: readonly Bookkeeping[];
   /** Matches the keys of the library's queues and maps. Locks among them guard that data, and must stay with it. */
   readonly dataKeys?: RegExp;
   /** Matches the owners that the library generates. Give it only if no other program has that format. */
@@ -51,6 +52,22 @@ export interface Companion extends NameRule {
   readonly lock?: string;
 }
 
+/**
+ * Companions that the state machine treats specially. These patterns are part of the log format, so they never change,
+ * and a new one needs a feature level.
+ *
+ * - `marker`: a string of one character that is no lock. Each Redlock port has its own.
+ * - `latch`: a marker that records an unlock. Its TTL is the sum of the client's timeouts, and not a lease.
+ * - `waiters`: a list or sorted set of waiters. Each Redlock port has its own.
+ * - `collection`: a hash or sorted set whose elements are no holds.
+ * - `counter-channel`: among a script's keys, it shows that the script's strings are counters.
+ */
+export interface Bookkeeping {
+  readonly kind: "marker" | "latch" | "waiters" | "collection" | "counter-channel";
+  readonly names: RegExp;
+  readonly level?: number;
+}
+
 /** An acquire script may also renew a lock that the caller holds. `configure` sets the size of a semaphore or latch. */
 export type ScriptPurpose = "acquire" | "renew" | "release" | "inspect" | "configure";
 
@@ -62,6 +79,8 @@ export interface LibraryScript {
   readonly shas?: readonly string[];
   /** Replaces Lua, and counts no steps. Adding one therefore needs a feature level. */
   readonly program?: NativeProgram;
+  /** The feature level from which `program` runs, if it is above 18. */
+  readonly level?: number;
   /** See `ScriptEngine.isUnlock`. */
   readonly isUnlock?: boolean;
   /**

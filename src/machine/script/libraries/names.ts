@@ -1,6 +1,6 @@
 /** Recognises libraries by the names of their keys and channels, and by their owners. */
 import { LIBRARIES } from "./all.ts";
-import type { Companion, Library } from "./library.ts";
+import type { Bookkeeping, Companion, Library } from "./library.ts";
 
 export interface CompanionName {
   readonly library: Library;
@@ -10,9 +10,6 @@ export interface CompanionName {
   /** The keys of the locks that it may belong to. They need not exist. Empty for a name that all locks share. */
   readonly locks: readonly string[];
 }
-
-/** Longer names are not examined, which limits the time of a match. */
-const NAME_BYTES_MAX = 2_048;
 
 const PLACEHOLDERS: Readonly<Record<string, string>> = {
   "<name>": "(?<name>.+)",
@@ -37,7 +34,6 @@ const LOCK_KEYS = LIBRARIES.flatMap((library) =>
 
 /** Returns null unless a library may use this key or channel besides a lock. */
 export function companionOf(name: string): CompanionName | null {
-  if (name.length > NAME_BYTES_MAX) return null;
   const matches = COMPANIONS.filter(({ pattern }) => pattern.test(name));
   const [first] = matches;
   if (first === undefined) return null;
@@ -54,11 +50,20 @@ function lockNames({ name, tagged }: Partial<Record<string, string>> = {}): stri
   return /^\{[^{]*\}$/.test(tagged) ? [tagged.slice(1, -1), tagged] : [tagged];
 }
 
+const BOOKKEEPING = LIBRARIES.flatMap(({ bookkeeping = [] }) => bookkeeping);
+
+/** Returns the test with which `apply` recognises one kind of {@link Bookkeeping} at a feature level. */
+export function bookkeepingTest(
+  kind: Bookkeeping["kind"],
+): (name: string, level: number) => boolean {
+  const rules = BOOKKEEPING.filter((rule) => rule.kind === kind);
+  return (name, present) =>
+    rules.some(({ names, level = 0 }) => present >= level && names.test(name));
+}
+
 /** Returns the library that the key of a lock or one of its possible owners shows beyond doubt. */
 export function libraryOfLock(key: string, owners: readonly string[] = []): Library | null {
-  if (key.length > NAME_BYTES_MAX) return null;
-  const isOwner = (format: RegExp): boolean =>
-    owners.some((owner) => owner.length <= NAME_BYTES_MAX && format.test(owner));
+  const isOwner = (format: RegExp): boolean => owners.some((owner) => format.test(owner));
   return (
     LOCK_KEYS.find(({ pattern }) => pattern.test(key))?.library ??
     LIBRARIES.find(({ owner }) => owner !== undefined && isOwner(owner)) ??

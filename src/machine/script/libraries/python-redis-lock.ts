@@ -16,5 +16,6 @@ export const pythonRedisLock: Library = {
   ],
   lockKeys: [{ template: "lock:<name>", isAmbiguous: true }],
   companions: [{ kind: "key", template: "lock-signal:<name>", lock: "lock:<name>" }],
+  bookkeeping: [{ kind: "waiters", names: /^lock-signal:/ }],
   endings: ["delete"],
 };

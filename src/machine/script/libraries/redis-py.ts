@@ -1,7 +1,13 @@
 /** The scripts of redis-py's `Lock`. */
 import { assert } from "../../../base/assert.ts";
 import { isError } from "../../../base/reply.ts";
-import { LEAVE_TO_LUA, plainMilliseconds, type NativeProgram } from "../native-programs.ts";
+import { FEATURES } from "../../feature-level.ts";
+import {
+  compareAnd,
+  LEAVE_TO_LUA,
+  plainMilliseconds,
+  type NativeProgram,
+} from "../native-programs.ts";
 import { argumentText } from "../number-text.ts";
 import { compareScripts, GET } from "./common.ts";
 import type { Library } from "./library.ts";
@@ -24,6 +30,22 @@ const addToLease: NativeProgram = (call) => {
   return isError(reply) ? call.raise(reply, 2) : 1;
 };
 
+const setLease = compareAnd("pexpire", { match: 1, mismatch: 0, missing: 0 });
+
+const IS_OWNER = `local token = ${GET} if not token or token ~= ARGV[1] then return 0 end`;
+
+function extendSource(check: string): string {
+  return `${IS_OWNER}
+    local expiration = redis.call("pttl", KEYS[1])
+    if not expiration then expiration = 0 end
+    if expiration < 0 then return 0 end
+    local newttl = ARGV[2]
+    if ARGV[3] == "0" then newttl = ARGV[2] + expiration end
+    ${check}
+    redis.call("pexpire", KEYS[1], newttl)
+    return 1`;
+}
+
 export const redisPy: Library = {
   name: "redis-py",
   scripts: [
@@ -38,22 +60,24 @@ export const redisPy: Library = {
       ],
     },
     ...compareScripts({ match: 1, mismatch: 0, missing: 0 }, (command) => [
-      `local v = ${GET} if not v or v ~= ARGV[1] then return 0 end ${command} return 1`,
+      `${IS_OWNER} ${command} return 1`,
     ]),
+    { purpose: "renew", sources: [extendSource("")], program: addToLease },
+    // From 8.2 on, both renewals ignore a lease that is not positive. The programs leave that case to Lua.
+    {
+      purpose: "renew",
+      sources: [extendSource("if tonumber(newttl) <= 0 then return 1 end")],
+      program: addToLease,
+      level: FEATURES.newerLibraries,
+    },
     {
       purpose: "renew",
       sources: [
-        `local token = ${GET}
-         if not token or token ~= ARGV[1] then return 0 end
-         local expiration = redis.call("pttl", KEYS[1])
-         if not expiration then expiration = 0 end
-         if expiration < 0 then return 0 end
-         local newttl = ARGV[2]
-         if ARGV[3] == "0" then newttl = ARGV[2] + expiration end
-         redis.call("pexpire", KEYS[1], newttl)
-         return 1`,
+        `${IS_OWNER} if tonumber(ARGV[2]) > 0 then redis.call("pexpire", KEYS[1], ARGV[2]) end return 1`,
       ],
-      program: addToLease,
+      program: (call) =>
+        plainMilliseconds(call.args[1] ?? "") > 0 ? setLease(call) : LEAVE_TO_LUA,
+      level: FEATURES.newerLibraries,
     },
   ],
   endings: ["delete"],

@@ -1,6 +1,7 @@
 /** Redisson's locks, semaphores and latches. */
 import { assert } from "../../../base/assert.ts";
 import { isError } from "../../../base/reply.ts";
+import { FEATURES } from "../../feature-level.ts";
 import { LEAVE_TO_LUA, type NativeProgram } from "../native-programs.ts";
 import type { Library } from "./library.ts";
 
@@ -199,6 +200,15 @@ export const redisson: Library = {
     { kind: "channel", template: "redisson_rwlock:<tagged>" },
     { kind: "channel", template: "redisson_sc:<tagged>" },
     { kind: "channel", template: "redisson_countdownlatch__channel__{<name>}" },
+  ],
+  bookkeeping: [
+    { kind: "marker", names: /^redisson_unlock_latch:|:rwlock_timeout:\d+$/ },
+    { kind: "latch", names: /^redisson_unlock_latch:/ },
+    { kind: "waiters", names: /^redisson_lock_(?:queue|timeout):/ },
+    { kind: "waiters", names: /^redisson_lock_alive:/, level: FEATURES.newerLibraries },
+    { kind: "collection", names: /^redisson_lock_timeout:/ },
+    { kind: "collection", names: /^redisson_lock_alive:/, level: FEATURES.newerLibraries },
+    { kind: "counter-channel", names: /^redisson_(?:sc:|countdownlatch__channel__)/ },
   ],
   dataKeys: /redisson__/,
   // A client ID and a thread ID. Reactive code uses a random number for the latter, which may be negative.

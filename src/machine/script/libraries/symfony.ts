@@ -28,5 +28,9 @@ export const symfony: Library = {
     { kind: "key", template: "{<name>}:weight", lock: "{<name>}:time", isAmbiguous: true },
     { kind: "key", template: "symfony_check_support_time" },
   ],
+  bookkeeping: [
+    { kind: "marker", names: /^symfony_check_support_time$/ },
+    { kind: "collection", names: /\}:weight$/ },
+  ],
   endings: ["remove"],
 };
