@@ -4,6 +4,8 @@
  */
 import type { EvalOperation, Operation } from "../machine/operation.ts";
 import type { ScriptFacts } from "../machine/script/libraries/catalogue.ts";
+import type { Conduct } from "../machine/script/libraries/conduct.ts";
+import { conductOf, isRemoval } from "../machine/script/libraries/conduct.ts";
 
 export const RANK = {
   /** Acquires or renews a lock. It waits for nothing, and nothing waits for it. */
@@ -21,28 +23,18 @@ export const RANK = {
 
 export type Rank = (typeof RANK)[keyof typeof RANK];
 
-const DELETION = /^(?:del|unlink|delex|getdel)$/i;
-const REMOVAL = /^(?:hdel|hgetdel|srem|zrem)$/i;
-const OWNER_CHECK = /^(?:get|hget|hexists|sismember|zscore)$/i;
-const TTL_UPKEEP = /^(?:exists|type|p?ttl|p?expire)$/i;
+const RANK_OF_CONDUCT: Readonly<Record<Conduct, Rank>> = {
+  "checked-deletion": RANK.checkedDeletion,
+  removal: RANK.removal,
+  // A renewal must not wait for another group, which may have no leader.
+  "checked-extension": RANK.data,
+  other: RANK.script,
+};
 
-/** A call in a script's text. The group is missing if the text does not show the command. */
-const CALL = /\.p?call\b(?:\s*\(\s*["']([\w.]+)["'])?/g;
-
-/** An unknown script is judged by the commands that its text names. */
-export function rankOfScript({ purpose, upkeep, body }: ScriptFacts): Rank {
+export function rankOfScript({ purpose, body }: ScriptFacts): Rank {
   if (purpose === "release") return RANK.release;
   if (purpose === "acquire" || purpose === "renew") return RANK.holding;
-  const calls = [...body.matchAll(CALL)].map(([, name = ""]) => name);
-  const isCheck = (name: string): boolean => OWNER_CHECK.test(name);
-  const deletes = calls.some((name) => DELETION.test(name) || REMOVAL.test(name));
-  if (deletes && calls.some(isCheck)) return RANK.checkedDeletion;
-  if (deletes) return calls.every((name) => REMOVAL.test(name)) ? RANK.removal : RANK.script;
-  if (upkeep !== null) return RANK.holding;
-  // A renewal must not wait for another group, which may have no leader.
-  const mayRenew =
-    calls.some(isCheck) && calls.every((name) => isCheck(name) || TTL_UPKEEP.test(name));
-  return mayRenew ? RANK.data : RANK.script;
+  return RANK_OF_CONDUCT[conductOf(body)];
 }
 
 export function rankOfWrite(
@@ -62,6 +54,6 @@ export function rankOfWrite(
   if (kind === "delex") return operation.when === "ifeq" ? RANK.release : RANK.deletion;
   if (kind === "delete" || kind === "getdel") return RANK.deletion;
   if (kind === "expire") return operation.expireMs > 0 ? RANK.data : RANK.deletion;
-  if (kind === "command") return REMOVAL.test(operation.args[0] ?? "") ? RANK.removal : RANK.data;
+  if (kind === "command") return isRemoval(operation.args[0] ?? "") ? RANK.removal : RANK.data;
   return kind.startsWith("lock-") ? RANK.holding : RANK.data;
 }

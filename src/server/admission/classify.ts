@@ -6,6 +6,7 @@ import type { Session } from "../../commands/session.ts";
 import { lookup } from "../../commands/table.ts";
 import type { Operation } from "../../machine/operation.ts";
 import { operationKeys } from "../../machine/operations/table.ts";
+import { mayBeUnownedUpkeep } from "../../machine/script/libraries/catalogue.ts";
 
 /** `upkeep` renews, releases or prepares for that, and `work` is everything else. Only the state can decide `ambiguous`. */
 export type CommandClass = "upkeep" | "ambiguous" | "work";
@@ -22,12 +23,6 @@ type Context = Pick<Session, "lastCommand" | "watched" | "transaction">;
 export const NAMES_MAX = 32;
 
 const NUMBER = /^\d{1,15}$/;
-
-/** Redisson passes a channel to the scripts that wake waiters, some of which name no owner. */
-const REDISSON_CHANNEL = /redisson_(?:sc|lock__channel|rwlock|countdownlatch__channel__)[:{]/;
-
-/** The arguments, a time and a token, of the check that follows Symfony's release. The release throws if the check fails. */
-const SYMFONY_CHECK = /^\d{10}(?:\.\d+)? [\w+/]{43}=$/;
 
 const UPKEEP: ReadonlySet<Operation["kind"]> = new Set([
   ...(["lock-renew", "lock-release", "delete", "delex", "getdel", "expire", "persist"] as const),
@@ -81,11 +76,8 @@ export function claimsOf(plan: Plan, { lastCommand, watched, transaction }: Cont
 
 /** True if the command may release something that has no owner, such as a permit, so that no lookup can rule it out. */
 export function mayReleaseUnowned(plan: Plan, { lastCommand, transaction }: Context): boolean {
-  if (plan.kind === "script") {
-    const { keys, args } = plan;
-    if (args.length === 2 && SYMFONY_CHECK.test(args.join(" "))) return true;
-    return keys.some((key) => REDISSON_CHANNEL.test(key));
-  }
+  if (plan.kind === "script")
+    return mayBeUnownedUpkeep({ ...plan, keys: plan.keys.slice(0, NAMES_MAX) });
   if (lastCommand === "exec")
     return transaction?.commands.some((args) => mayReturnPermit(args) || deletes(args)) === true;
   const operation = plan.kind === "operation" ? plan.operation : null;

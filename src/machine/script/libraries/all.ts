@@ -9,6 +9,7 @@ import { pottery } from "./pottery.ts";
 import { pythonRedisLock } from "./python-redis-lock.ts";
 import { redisPy } from "./redis-py.ts";
 import { redisSemaphore } from "./redis-semaphore.ts";
+import { redislock } from "./redislock.ts";
 import { redisson } from "./redisson.ts";
 import { redlock } from "./redlock.ts";
 import { redlockRb } from "./redlock-rb.ts";
@@ -36,6 +37,7 @@ export const LIBRARIES: readonly Library[] = [
   huey,
   pottery,
   rueidislock,
+  redislock,
   celery,
   bullMq,
   common,

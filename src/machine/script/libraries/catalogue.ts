@@ -1,6 +1,6 @@
 /**
- * Recognises the scripts of lock libraries. To add a script, list it in its library's file, and put the library's own text
- * in `test/machine/script/client-scripts.ts`, where the tests compare a program with Lua.
+ * Recognises the scripts of lock libraries. To add a native program, list it in its library's file, and put the library's
+ * own text in `test/machine/script/client-scripts.ts`, where the tests compare a program with Lua.
  */
 import { present } from "../../../base/assert.ts";
 import { SCRIPTS_KNOWN_MAX } from "../../../base/limits.ts";
@@ -52,6 +52,9 @@ const LISTED = LIBRARIES.flatMap(({ name, scripts }) =>
 const BY_SHA = new Map(
   LISTED.flatMap((script) => (script.shas ?? []).map((sha) => [sha, script] as const)),
 );
+const HIDES_OWNERS = new Set<string | null | undefined>(
+  LIBRARIES.filter(({ hidesOwners }) => hidesOwners).map(({ name }) => name),
+);
 /** Building this map takes 30 ms, so it is deferred from startup to the first script. */
 let byForm: ReadonlyMap<string, ListedScript> | undefined;
 const cache = new Map<string, ScriptFacts>();
@@ -96,6 +99,21 @@ export function identifyCall(call: ScriptCall): Pick<ScriptFacts, "library" | "p
   return { library, purpose: script?.purpose ?? null };
 }
 
+/** True if a call may be a renewal or a release although it names no holder of its keys. */
+export function mayBeUnownedUpkeep({ sha, keys, args }: Omit<ScriptCall, "body">): boolean {
+  const { purpose, library } = listedScript(sha) ?? {};
+  if (purpose === "acquire") return false;
+  if ((purpose === "renew" || purpose === "release") && HIDES_OWNERS.has(library)) return true;
+  if (args.length === 2 && LIBRARIES.some(({ releaseCheck }) => releaseCheck?.test(args.join(" "))))
+    return true;
+  // A script that wakes waiters gets their channel, and one that keeps a waiter's place gets only companion keys.
+  const companions = keys.map(companionOf);
+  return (
+    companions.some((each) => each?.kind === "channel") ||
+    (keys.length > 0 && companions.every((each) => each?.isAmbiguous === false))
+  );
+}
+
 /**
  * Returns the layout of a call that may run in parts. For an unlisted script, the text must show that its locks are
  * independent, and the last argument must be an owner of a library that expects no atomicity.
@@ -122,18 +140,19 @@ function examine(sha: string, body: string): ScriptFacts {
   const { program, level, hashProgram } = script ?? {};
   const text = patternText(body);
   const matched = matchAcquirePattern(text);
+  const upkeep = matchUpkeepPattern(text);
   return {
     body,
     shebang,
-    library: (BY_SHA.get(sha) ?? script ?? matched)?.library ?? null,
-    purpose: script?.purpose ?? (matched === null ? null : "acquire"),
+    library: (BY_SHA.get(sha) ?? script ?? matched ?? upkeep)?.library ?? null,
+    purpose: script?.purpose ?? (matched === null ? (upkeep?.purpose ?? null) : "acquire"),
     native:
       program === undefined || form === null ? null : { program, level, callLines: form.callLines },
     isUnlock: script?.isUnlock === true,
     hashNative: hashProgram === undefined ? null : { program: hashProgram, callLines: [1] },
     nx: script?.nx ?? null,
     acquisition: matched?.acquisition ?? null,
-    upkeep: matchUpkeepPattern(text),
+    upkeep,
     batch: text.includes("#keys") ? batchLayoutOf(body) : null,
   };
 }
@@ -148,11 +167,15 @@ function patternText(body: string): string {
     .replaceAll(/ ?([,=(]) ?/g, "$1");
 }
 
-function matchUpkeepPattern(text: string): ScriptFacts["upkeep"] {
-  for (const { needs, ttl } of LIBRARIES.flatMap(({ upkeepPatterns = [] }) => upkeepPatterns)) {
-    const position = ttl.exec(text)?.[1];
-    if (position !== undefined && needs.every((need) => need.test(text)))
-      return { ttl: Number(position) - 1 };
+function matchUpkeepPattern(
+  text: string,
+): (Pick<ScriptFacts, "library" | "purpose"> & Pick<Acquisition, "ttl">) | null {
+  for (const { name, upkeepPatterns = [] } of LIBRARIES) {
+    for (const { purpose, needs, ttl } of upkeepPatterns) {
+      const position = ttl.exec(text)?.[1];
+      if (position !== undefined && needs.every((need) => need.test(text)))
+        return { library: name, purpose, ttl: Number(position) - 1 };
+    }
   }
   return null;
 }

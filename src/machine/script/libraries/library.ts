@@ -9,7 +9,9 @@ export interface Library {
   /** Recognises acquire scripts across the library's versions. The first match counts. */
   readonly acquirePatterns?: readonly AcquirePattern[];
   /** Recognises the scripts that renew or release a hash or sorted set, and write more than its TTL. */
-  readonly upkeepPatterns?: readonly Pick<AcquirePattern, "needs" | "ttl">[];
+  readonly upkeepPatterns?: readonly UpkeepPattern[];
+  /** Matches the two arguments, joined by a space, of a script that must succeed after a release. */
+  readonly releaseCheck?: RegExp;
   /** The keys of the library's locks with default settings. Without it, the key is the name that the application chose. */
   readonly lockKeys?: readonly NameRule[];
   readonly companions?: readonly Companion[];
@@ -20,6 +22,8 @@ export interface Library {
   readonly owner?: RegExp;
   /** True if the library divides its batch renewals by hash slot in a Redis Cluster, and so expects no atomicity. */
   readonly dividesBatches?: boolean;
+  /** True if some of its holds have no owner, or store it where the state machine does not look. */
+  readonly hidesOwners?: boolean;
   /** The ways in which a healthy holder ends its hold. */
   readonly endings: readonly HoldEnding[];
 }
@@ -139,4 +143,8 @@ export interface AcquirePattern extends Pick<Acquisition, "type" | "mode"> {
   readonly needs: readonly RegExp[];
   readonly owner: RegExp;
   readonly ttl: RegExp;
+}
+
+export interface UpkeepPattern extends Pick<AcquirePattern, "needs" | "ttl"> {
+  readonly purpose: "renew" | "release";
 }

@@ -177,6 +177,7 @@ export const redisson: Library = {
   ],
   upkeepPatterns: [
     {
+      purpose: "release",
       needs: [
         /'hexists',keys\[1\],argv\[3\]\)==0\) then return nil; ?end; ?local counter=/,
         /'hincrby',keys\[1\],argv\[3\],-1\)/,
@@ -214,5 +215,7 @@ export const redisson: Library = {
   // A client ID and a thread ID. Reactive code uses a random number for the latter, which may be negative.
   owner: /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}:-?\d+(?::write)?$/,
   dividesBatches: true,
+  // Semaphores, latches and the faster multi-lock.
+  hidesOwners: true,
   endings: ["remove", "return"],
 };

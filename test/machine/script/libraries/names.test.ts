@@ -1,12 +1,18 @@
 /** The names of keys, channels and owners show their library. */
 import * as assert from "uvu/assert";
-import { identifyCall } from "../../../../src/machine/script/libraries/catalogue.ts";
+import { LIBRARIES } from "../../../../src/machine/script/libraries/all.ts";
 import {
+  identifyCall,
+  mayBeUnownedUpkeep,
+} from "../../../../src/machine/script/libraries/catalogue.ts";
+import {
+  bookkeepingTest,
   companionOf,
   endsByShortening,
   libraryOfData,
   libraryOfLock,
 } from "../../../../src/machine/script/libraries/names.ts";
+import { normalForm } from "../../../../src/machine/script/normal-form.ts";
 import { suite } from "../../../support/suite.ts";
 
 const OWNER = "0b7e2c1a-5d3f-4a8e-9c60-1f2e3d4c5b6a:41";
@@ -56,5 +62,60 @@ suite("machine/script/libraries/names", (test) => {
     });
     const keys = ["exports", "redisson_sc:{exports}"];
     assert.equal(identifyCall({ ...call, keys }), { library: "Redisson", purpose: null });
+  });
+
+  test("Redisson's upkeep is recognised without a holder, and its acquisitions are not", () => {
+    const isUpkeep = (sha: string, ...keys: string[]) =>
+      mayBeUnownedUpkeep({ sha, keys, args: [OWNER] });
+    const waiters = ["redisson_lock_alive:{a}", "redisson_lock_timeout:{a}"];
+    const fairLock = ["a", ...waiters, "redisson_lock__channel:{a}"];
+
+    assert.ok(isUpkeep("unlisted", ...waiters), "a waiter's renewal");
+    assert.ok(isUpkeep("unlisted", ...fairLock), "a script that may wake waiters");
+    assert.ok(isUpkeep("a037e37e96d5a4a94ecf9120229bd703af1cd7f4", "a"), "a multi-lock's renewal");
+    assert.not.ok(
+      isUpkeep("40cbdddefd5c54b98e0d3c1181a153d6f8a06a36", ...fairLock),
+      "a fair lock's acquisition",
+    );
+    assert.not.ok(
+      isUpkeep("unlisted", "a") || isUpkeep("unlisted", "{a}:timeout") || isUpkeep("unlisted"),
+    );
+  });
+
+  test("no script is listed twice, so a new description cannot replace a native program", () => {
+    const listed = LIBRARIES.flatMap(({ scripts }) => scripts).flatMap(
+      ({ shas = [], sources = [] }) => [
+        ...shas,
+        ...new Set(sources.map((source) => normalForm(source)?.text)),
+      ],
+    );
+    assert.equal(
+      listed.filter((each, at) => listed.indexOf(each) !== at),
+      [],
+    );
+  });
+
+  test("the bookkeeping of feature level 18 never changes", () => {
+    const rules = LIBRARIES.flatMap(({ bookkeeping = [] }) => bookkeeping);
+    assert.equal(
+      rules
+        .flatMap(({ kind, names, level = 18 }) => (level <= 18 ? `${kind} ${names.source}` : []))
+        .sort(),
+      [
+        String.raw`collection \}:weight$`,
+        "collection ^redisson_lock_timeout:",
+        "counter-channel ^redisson_(?:sc:|countdownlatch__channel__)",
+        "latch ^redisson_unlock_latch:",
+        String.raw`marker ^redisson_unlock_latch:|:rwlock_timeout:\d+$`,
+        "marker ^symfony_check_support_time$",
+        "waiters ^lock-signal:",
+        "waiters ^redisson_lock_(?:queue|timeout):",
+      ],
+    );
+    const isCollection = bookkeepingTest("collection");
+    assert.equal(
+      [18, 19].map((level) => isCollection("redisson_lock_alive:{a}", level)),
+      [false, true],
+    );
   });
 });
