@@ -12,7 +12,8 @@ import { errorReply, OK } from "../../src/base/reply.ts";
 import { SCRIPT_BODY_NEEDED } from "../../src/machine/error-replies.ts";
 import type { EvalOperation, Operation } from "../../src/machine/operation.ts";
 import { neededSlot } from "../../src/machine/replies/results.ts";
-import type { DirectCommands, ScriptEngine } from "../../src/machine/script/port.ts";
+import type { DirectCommands } from "../../src/machine/script/native-programs.ts";
+import type { ScriptEngine } from "../../src/machine/script/port.ts";
 import { suite } from "../support/suite.ts";
 import {
   bodyOf,

@@ -6,7 +6,6 @@
  */
 import { EXPIRE_MS_MAX } from "../../base/limits.ts";
 import { errorReply, isError, type ErrorReply, type Reply } from "../../base/reply.ts";
-import type { DirectCommands, ScriptHost, ScriptRun } from "./port.ts";
 
 /** A {@link NativeProgram} returns this to fall back to Lua. */
 export const LEAVE_TO_LUA = Symbol("leave to Lua");
@@ -24,16 +23,45 @@ export interface NativeScript {
 /** A script with more keys runs in Lua, where its steps are counted. */
 export const NATIVE_KEYS_MAX = 256;
 
+/**
+ * The commands of common lock scripts, callable without building and parsing arguments. Each behaves exactly like
+ * `call`. Keys must be among the script's KEYS, and durations must be integers from 1 to below 2^52.
+ */
+export interface DirectCommands {
+  /** `GET key` */
+  get(key: string): Reply;
+  /** `DEL key` */
+  delete(key: string): Reply;
+  /** `EXISTS key` */
+  exists(key: string): Reply;
+  /** `SET key value PX milliseconds` */
+  setFor(key: string, value: string, milliseconds: number): Reply;
+  /** `PEXPIRE key milliseconds` */
+  expireAfter(key: string, milliseconds: number): Reply;
+  /** `PTTL key` */
+  timeToLive(key: string): Reply;
+}
+
+/** The part of a `ScriptHost` that a program uses. The keyspace imports the programs, so they cannot import that type. */
+interface NativeHost {
+  call(args: readonly string[]): Reply;
+  readonly direct?: DirectCommands | undefined;
+}
+
 /** A run of a recognised script. */
 export class NativeCall {
   readonly keys: readonly string[];
   readonly args: readonly string[];
-  readonly #host: ScriptHost;
+  readonly #host: NativeHost;
   readonly #direct: DirectCommands | null;
   readonly #sha: string;
   readonly #lines: readonly number[];
 
-  constructor(run: ScriptRun, host: ScriptHost, lines: readonly number[]) {
+  constructor(
+    run: Pick<NativeCall, "keys" | "args"> & { readonly sha: string },
+    host: NativeHost,
+    lines: readonly number[],
+  ) {
     this.keys = run.keys;
     this.args = run.args;
     this.#host = host;

@@ -26,7 +26,8 @@ import type { MessageBudget } from "./message-budget.ts";
 import type { UndeclaredKeys } from "../receipts/undeclared-keys.ts";
 import { closedError } from "../restore/closed-error.ts";
 import { EVERY_SLOT } from "../replies/results.ts";
-import type { DirectCommands, ScriptHost } from "./port.ts";
+import type { DirectCommands } from "./native-programs.ts";
+import type { ScriptHost } from "./port.ts";
 import { stepLimitError } from "./step-limit.ts";
 import { hasFreeSteps } from "../access/tenant-work.ts";
 
