@@ -17,6 +17,8 @@ const HAS_HASH_TAG = /^[^{]*\{[^}]+\}/;
 export interface BatchItem {
   readonly keys: readonly string[];
   readonly args: readonly string[];
+  /** The arguments that all locks of the batch share. */
+  readonly leading?: readonly string[];
 }
 
 /**
@@ -30,6 +32,7 @@ export function batchItemsOf(
   const layout = batchLayoutOfCall({ sha, body, keys, args });
   if (layout === null || keys.length % layout.keys !== 0) return null;
   const items: BatchItem[] = [];
+  const leading = args.slice(0, layout.leadingArgs);
   let nextArg = layout.leadingArgs;
   for (let nextKey = 0; nextKey < keys.length; nextKey += layout.keys) {
     const own = keys.slice(nextKey, nextKey + layout.keys);
@@ -40,20 +43,15 @@ export function batchItemsOf(
     );
     if (!isInOneSlot || (layout.isCounted && !/^\d+$/.test(args[nextArg] ?? ""))) return null;
     const argCount = layout.isCounted ? 1 + Number(args[nextArg]) : 1;
-    items.push({ keys: own, args: args.slice(nextArg, nextArg + argCount) });
+    items.push({ keys: own, args: args.slice(nextArg, nextArg + argCount), leading });
     nextArg += argCount;
   }
   return nextArg === args.length ? items : null;
 }
 
-/** Returns the same script for `items`, which are some of `all` its locks. */
-export function batchOf(
-  operation: EvalOperation,
-  all: readonly BatchItem[],
-  items: readonly BatchItem[],
-): EvalOperation {
-  const leading = all.reduce((count, { args }) => count - args.length, operation.args.length);
+/** Returns the same script for some of its locks. */
+export function batchOf(operation: EvalOperation, items: readonly BatchItem[]): EvalOperation {
   const keys = items.flatMap((item) => item.keys);
-  const args = [...operation.args.slice(0, leading), ...items.flatMap((item) => item.args)];
+  const args = [...(items[0]?.leading ?? []), ...items.flatMap((item) => item.args)];
   return { ...operation, keys, args };
 }

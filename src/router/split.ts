@@ -11,9 +11,12 @@ import { groupBy } from "../base/collections/group-by.ts";
 import type { BatchItem } from "./batch-scripts.ts";
 import { batchItemsOf, batchOf } from "./batch-scripts.ts";
 import type { RoutedSink } from "./lane.ts";
-import type { Scripts } from "./scripts.ts";
 
 type Splittable = KeysOperation | EvalOperation;
+
+interface Scripts {
+  body(sha: string): string | null;
+}
 
 function itemsOf(script: EvalOperation, scripts: Scripts): readonly BatchItem[] | null {
   return batchItemsOf(script, script.body ?? scripts.body(script.sha));
@@ -53,7 +56,7 @@ export function split(
     return {
       operation:
         operation.kind === "eval"
-          ? batchOf(operation, items, own)
+          ? batchOf(operation, own)
           : { ...operation, keys: own.flatMap(({ keys }) => keys) },
       sink: {
         context: sink.context,

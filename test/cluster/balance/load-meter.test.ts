@@ -22,7 +22,10 @@ function measure(batch: (index: number) => readonly Operation[]) {
     return nowMs;
   };
   const clock = { monotonicMs, boottimeMs: () => 0, awakeSinceMs: () => 0, wallMs: () => 0 };
-  const meter = new LoadMeter({ clock, timings: DEFAULT_TIMINGS }, (one) => !isSplittable(one));
+  const meter = new LoadMeter(
+    { clock, timings: DEFAULT_TIMINGS },
+    (one) => !isSplittable(one, { body: () => null }),
+  );
   meter.countAll(batch(0));
   assert.is(readings, 0, "nothing is sampled before the first report");
   meter.report(1, 0);
