@@ -147,7 +147,8 @@ export class PubSub implements Subscriptions {
   follow(subscriber: Subscriber, follower: Follower): void {
     this.#followers.set(subscriber, follower);
     for (const kind of KINDS)
-      for (const name of this.#memberships.get(subscriber)?.[kind] ?? []) follower(kind, name, true);
+      for (const name of this.#memberships.get(subscriber)?.[kind] ?? [])
+        follower(kind, name, true);
   }
 
   /** True if a message for the tenant with this database, or 0 for none, has not reached all its subscribers yet. */
