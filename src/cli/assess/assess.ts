@@ -17,6 +17,9 @@ import { watch } from "./watch.ts";
 
 const DURATION = { name: "duration", min: 1_000, max: 24 * 3_600_000, otherwise: 60_000 };
 
+const NO_SUBSCRIPTIONS =
+  "A log does not show earlier subscriptions. A client that has one needs a second connection for its locks.";
+
 /** A terminal rewrites one line. A log gets a new line each time, so it is updated less often. */
 const PROGRESS_MS = { terminal: 250, log: 10_000 } as const;
 
@@ -89,5 +92,5 @@ async function readLog(path: string, { log }: Assessment, signal: AbortSignal): 
     : log.hasUnfinishedLine
       ? ["The last line was skipped, because it has no line break and may be incomplete."]
       : [];
-  return { watchedMs: null, caveats, failure: null };
+  return { watchedMs: null, caveats: [...caveats, NO_SUBSCRIPTIONS], failure: null };
 }

@@ -4,6 +4,7 @@ import { callOf } from "./call.ts";
 import type { Label } from "./connections.ts";
 import { Connections } from "./connections.ts";
 import { commandIntent, dataIntent, isScript, ScriptIntents, SIGN } from "./intent.ts";
+import { isLockHelper } from "./libraries.ts";
 import type { Request } from "./monitor-log.ts";
 import { MonitorLog } from "./monitor-log.ts";
 import { Replay } from "./replay.ts";
@@ -28,6 +29,7 @@ export class Assessment {
     const calls = lines.map(callOf);
     for (const each of [call, ...calls]) if (each.isMissing) this.#noteMissing(address, db, each);
     this.#noteLabel(address, call);
+    this.#noteChannels(address, call);
     if (call.name === "flushdb" || call.name === "flushall")
       replay.flush(call.name === "flushdb" ? db : null);
     const isTracked = (key: string): boolean => replay.has(db, key);
@@ -45,6 +47,12 @@ export class Assessment {
     const name = this.missing.has(sent) || this.missing.size < MISSING_NAMES_MAX ? sent : "?";
     this.missing.set(name, (this.missing.get(name) ?? 0) + 1);
     this.connections.note(address, db, name, dataIntent(use));
+  }
+
+  #noteChannels(address: string, { name, args }: Call): void {
+    if (!name.endsWith("subscribe")) return;
+    const count = args.slice(1).filter(isLockHelper).length;
+    this.connections.noteLockChannels(address, name.endsWith("unsubscribe") ? -count : count);
   }
 
   #noteLabel(address: string, { name, args }: Call): void {

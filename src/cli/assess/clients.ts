@@ -4,11 +4,12 @@
  */
 import { groupBy } from "../../base/collections/group-by.ts";
 import type { Use } from "./call.ts";
-import type { Connection } from "./connections.ts";
+import type { Connection, Connections } from "./connections.ts";
 import type { LockPattern } from "./lock-patterns.ts";
+import type { Touch } from "./touches.ts";
 
 export interface Client {
-  /** Those that both lock and keep data come first. */
+  /** The first one keeps data, if any does. */
   readonly connections: readonly Connection[];
   readonly locks: ReadonlySet<LockPattern>;
   /** The commands that serve no lock. */
@@ -17,31 +18,30 @@ export interface Client {
   readonly hasDataNearby: boolean;
 }
 
-type Group = Omit<Client, "hasDataNearby">;
+interface Group {
+  readonly connections: Connection[];
+  readonly locks: Set<LockPattern>;
+  readonly uses: Map<string, Use>;
+}
 
-export function clientsOf(
-  connections: readonly Connection[],
-  locks: readonly LockPattern[],
-): Client[] {
+export function clientsOf({ all, touches }: Connections, locks: readonly LockPattern[]): Client[] {
   const lockOf = new Map(
     locks.flatMap((lock) => lock.touches.map((touch) => [touch, lock] as const)),
   );
   const groupOf = (connection: Connection): Group => {
-    const group = {
-      connections: [connection],
-      locks: new Set<LockPattern>(),
-      uses: new Map(connection.uses),
-    };
-    for (const touch of connection.touches.values()) {
+    const group: Group = { connections: [connection], locks: new Set(), uses: connection.allUses };
+    for (const index of connection.touches.values()) {
+      const touch = touches[index] as Touch;
       const lock = lockOf.get(touch);
       if (lock === undefined) group.uses.set(touch.command, touch.use);
       else group.locks.add(lock);
     }
     return group;
   };
-  const alike = groupBy(connections, ({ host, label }) => `${host} ${label.name} ${label.driver}`);
-  return [...alike.values()].flatMap((some) => {
-    const groups = linked(some.map(groupOf).sort((one, other) => other.uses.size - one.uses.size));
+  const alike = groupBy(all, ({ host, label }) => `${host} ${label.name} ${label.driver}`);
+  return [...alike.values()].flatMap((connections) => {
+    let groups: Group[] = [];
+    for (const connection of connections) groups = joined(groups, groupOf(connection));
     return groups.map((group) => ({
       ...group,
       hasDataNearby: groups.some((other) => other !== group && other.uses.size > 0),
@@ -49,24 +49,17 @@ export function clientsOf(
   });
 }
 
-/** Joins the groups that share a lock, and those that have none. */
-function linked(groups: readonly Group[]): Group[] {
-  let parts: { readonly locks: ReadonlySet<LockPattern>; readonly groups: Group[] }[] = [];
-  const byLocks = groupBy(groups, ({ locks }) =>
-    [...locks].map(({ db, pattern }) => `${db} ${pattern}`).join(),
-  );
-  for (const same of byLocks.values()) {
-    const own = [...(same[0]?.locks ?? [])];
-    const joined = parts.filter(({ locks }) => own.some((lock) => locks.has(lock)));
-    parts = parts.filter((part) => !joined.includes(part));
-    parts.push({
-      locks: new Set([...joined.flatMap(({ locks }) => [...locks]), ...own]),
-      groups: [...joined.flatMap((part) => part.groups), ...same],
-    });
+/** Adds a group. It joins those with which it shares a lock, or, if it has no lock, the one that has none. */
+function joined(groups: readonly Group[], added: Group): Group[] {
+  const locks = [...added.locks];
+  const isLinked = (group: Group): boolean =>
+    group.locks.size + locks.length === 0 || locks.some((lock) => group.locks.has(lock));
+  const [first, ...others] = [...groups.filter(isLinked), added] as [Group, ...Group[]];
+  for (const other of others) {
+    const keepsData = first.uses.size === 0 && other.uses.size > 0;
+    first.connections.splice(keepsData ? 0 : Infinity, 0, ...other.connections);
+    for (const lock of other.locks) first.locks.add(lock);
+    for (const [command, use] of other.uses) first.uses.set(command, use);
   }
-  return parts.map(({ locks, groups: members }) => ({
-    connections: members.flatMap(({ connections }) => connections),
-    locks,
-    uses: new Map(members.flatMap(({ uses }) => [...uses])),
-  }));
+  return first === added ? [...groups, added] : groups.filter((group) => !others.includes(group));
 }

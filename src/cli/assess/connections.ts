@@ -1,21 +1,9 @@
 /** Notes what each connection to Redis does. Idle connections that did the same are merged, to limit the memory. */
-import { patternHash } from "../../statistics/name-pattern.ts";
-import type { PatternRow } from "../../statistics/pattern-row.ts";
 import type { Use } from "./call.ts";
 import type { Intent } from "./intent.ts";
 import type { Replay } from "./replay.ts";
-
-/** A connection's requests on the keys of one pattern, which may or may not be a lock. */
-export interface Touch {
-  readonly db: number;
-  /** The first such key. */
-  readonly key: string;
-  signs: number;
-  library: string | null;
-  /** The first command, and what it serves if the pattern is no lock. */
-  readonly command: string;
-  readonly use: Use;
-}
+import type { Touch } from "./touches.ts";
+import { Touches, TouchSet } from "./touches.ts";
 
 export interface Label {
   /** From CLIENT SETNAME. */
@@ -27,10 +15,6 @@ export interface Label {
 /** Redis accepts this many clients by default. */
 const CONNECTIONS_MAX = 10_000;
 const MERGED_MAX = 2_000;
-/** A connection with more touches keeps one per row of the statistics. */
-const TOUCHES_MAX = 24;
-/** A pattern depends only on the beginning of a name, and on whether more follows. */
-const EXAMPLE_BYTES_MAX = 300;
 const LABEL_BYTES_MAX = 100;
 
 const NO_LABEL: Label = { name: "", driver: "" };
@@ -42,8 +26,11 @@ export class Connection {
   count = 1;
   /** The commands that serve no lock. */
   readonly uses = new Map<string, Use>();
-  readonly touches = new Map<number, Touch>();
-  touchesMax = TOUCHES_MAX;
+  touches = new TouchSet();
+  /** The subscriptions from before the watch that may serve no lock. CLIENT LIST shows their number, but no channel. */
+  earlierSubscriptions = 0;
+  /** The channels of locks that it has joined during the watch. */
+  lockChannels = 0;
   lastRequest = 0;
 
   constructor(address: string, label: Label) {
@@ -57,44 +44,21 @@ export class Connection {
   }
 
   get isUnused(): boolean {
-    return this.uses.size + this.touches.size === 0;
+    return this.uses.size === 0 && this.touches.isEmpty && this.earlierSubscriptions <= 0;
   }
 
-  add(touch: Touch): void {
-    const id = patternHash(touch.key) + touch.db * 2 ** 32;
-    const known = this.touches.get(id);
-    if (known === undefined) this.touches.set(id, touch);
-    else absorb(known, touch);
+  /** Like {@link uses}, with the earlier subscriptions. */
+  get allUses(): Map<string, Use> {
+    const uses = new Map(this.uses);
+    return this.earlierSubscriptions > 0 ? uses.set("subscribe", "messages") : uses;
   }
-
-  /** Keeps one touch per row. A key that has no row and no sign of a lock is data. */
-  compact(replay: Replay): void {
-    const kept = new Map<PatternRow | string, Touch>();
-    for (const [id, touch] of this.touches) {
-      const { db, key, signs, library, command, use } = touch;
-      const row = replay.rowOf(db, key);
-      const same = kept.get(row ?? `${db} ${signs}`);
-      if (row === null && signs === 0 && library === null) this.uses.set(command, use);
-      else if (same !== undefined) absorb(same, touch);
-      else {
-        kept.set(row ?? `${db} ${signs}`, touch);
-        continue;
-      }
-      this.touches.delete(id);
-    }
-    this.touchesMax = this.touches.size + TOUCHES_MAX;
-  }
-}
-
-function absorb(touch: Touch, other: Touch): void {
-  touch.signs |= other.signs;
-  touch.library ??= other.library;
 }
 
 export class Connections {
   readonly #replay: Replay;
   readonly #open = new Map<string, Connection>();
   readonly #merged = new Map<string, Connection>();
+  readonly #touches = new Touches();
   #requests = 0;
 
   constructor(replay: Replay) {
@@ -103,6 +67,10 @@ export class Connections {
 
   get all(): Connection[] {
     return [...this.#open.values(), ...this.#merged.values()].filter(({ isUnused }) => !isUnused);
+  }
+
+  get touches(): readonly Touch[] {
+    return this.#touches.all;
   }
 
   /** A connection that has been used and gets another name is taken for a new one, with a reused port. */
@@ -122,11 +90,35 @@ export class Connections {
     if (keys.length === 0 || hasOtherWrites) connection.uses.set(command, use);
     // Most commands of a cache end here.
     if (signs === 0 && library === null && connection.uses.has(command)) return;
-    for (const key of keys) {
-      const example = key.length > EXAMPLE_BYTES_MAX ? beginningOf(key) : key;
-      connection.add({ db, key: example, signs, library, command, use });
+    for (const key of keys)
+      connection.touches.add(this.#touches.add({ db, key, command, use, signs, library }));
+    if (this.#touches.isFull) this.#compact();
+  }
+
+  noteEarlierSubscriptions(address: string, count: number): void {
+    if (count > 0) this.#at(address).earlierSubscriptions += count;
+  }
+
+  /** A waiter that leaves a lock's channel which it has not joined during the watch explains one earlier subscription. */
+  noteLockChannels(address: string, change: number): void {
+    const connection = this.#open.get(address);
+    if (connection === undefined) return;
+    const channels = connection.lockChannels + change;
+    connection.lockChannels = Math.max(0, channels);
+    connection.earlierSubscriptions += Math.min(0, channels);
+  }
+
+  #compact(): void {
+    const moves = this.#touches.compact(this.#replay);
+    for (const connection of this.all) {
+      const before = connection.touches.values();
+      connection.touches = new TouchSet();
+      for (const index of before) {
+        const move = moves[index] as number | Touch;
+        if (typeof move === "number") connection.touches.add(move);
+        else connection.uses.set(move.command, move.use);
+      }
     }
-    if (connection.touches.size > connection.touchesMax) connection.compact(this.#replay);
   }
 
   #at(address: string): Connection {
@@ -146,10 +138,11 @@ export class Connections {
   }
 
   #retire(connection: Connection): void {
-    const { address, host, label, uses, touches } = connection;
+    const { address, host, label, allUses: uses } = connection;
     this.#open.delete(address);
     if (connection.isUnused) return;
-    const mayLock = [...touches.values()].some(({ signs }) => signs !== 0);
+    const touches = connection.touches.values();
+    const mayLock = touches.some((index) => this.touches[index]?.signs !== 0);
     const kind = `${mayLock} ${uses.size > 0}`;
     const own = `${kind} ${host} ${label.name} ${label.driver}`;
     const hasRoom = this.#merged.has(own) || this.#merged.size < MERGED_MAX;
@@ -159,12 +152,6 @@ export class Connections {
       this.#merged.set(hasRoom ? own : kind, merged);
     } else merged.count += 1;
     for (const [command, use] of uses) merged.uses.set(command, use);
-    for (const touch of touches.values()) merged.add(touch);
-    if (merged.touches.size > merged.touchesMax) merged.compact(this.#replay);
+    for (const index of touches) merged.touches.add(index);
   }
-}
-
-/** Copies the bytes, because a slice would keep the whole key alive. */
-function beginningOf(key: string): string {
-  return Buffer.from(key, "latin1").toString("latin1", 0, EXAMPLE_BYTES_MAX);
 }

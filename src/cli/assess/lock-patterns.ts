@@ -1,9 +1,9 @@
 /** Decides which patterns are locks, from their statistics and from the requests that named their keys. */
 import type { PatternRow } from "../../statistics/pattern-row.ts";
 import { activityOf, Tally } from "../../statistics/tally.ts";
-import type { Connection, Touch } from "./connections.ts";
 import { SIGN } from "./intent.ts";
 import type { Replay } from "./replay.ts";
+import type { Touch } from "./touches.ts";
 
 export interface LockPattern {
   readonly db: number;
@@ -15,7 +15,7 @@ export interface LockPattern {
   signs: number;
 }
 
-export function lockPatterns(replay: Replay, connections: readonly Connection[]): LockPattern[] {
+export function lockPatterns(replay: Replay, touches: readonly Touch[]): LockPattern[] {
   const candidates = new Map<string, LockPattern>();
   const candidate = (db: number, pattern: string | null, row?: PatternRow): LockPattern => {
     const id = pattern === null ? `${db}` : `${db} ${pattern}`;
@@ -30,7 +30,7 @@ export function lockPatterns(replay: Replay, connections: readonly Connection[])
     for (const row of replay.rowsOf(db))
       if (activityOf(row.total()) > 0) candidate(db, row.pattern, row);
   }
-  for (const touch of connections.flatMap(({ touches }) => [...touches.values()])) {
+  for (const touch of touches) {
     const { db, key, signs, library } = touch;
     const wasReplayed = (signs & ~SIGN.earlier) !== 0;
     const isInOthers = wasReplayed && replay.rowOf(db, key) === null && candidates.has(`${db}`);

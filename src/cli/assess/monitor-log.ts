@@ -25,7 +25,7 @@ const LINE_BYTES_MAX = 256 * 1024;
 const CALLS_BYTES_MAX = 4 * 1024 * 1024;
 
 /** Allows a byte-order mark, indentation, and the `+` of a status reply. */
-const HEAD = /^(?:\xEF\xBB\xBF)?[ \t]*\+?(\d{1,12})\.(\d{3})\d* \[(\d{1,9}) (.{1,200}?)\] $/;
+const HEAD = /^(?:\xEF\xBB\xBF)?[ \t]*\+?(\d{1,12})\.(\d{1,9}) \[(\d{1,9}) (.{1,200}?)\] $/;
 const NOT_A_COMMAND = /^(?:\xEF\xBB\xBF)?\s*(?:\+?OK\s*)?$/;
 const ESCAPE = /\\(?:x([\da-f]{2})|(.))/gi;
 const ESCAPED: Readonly<Record<string, string>> = { n: "\n", r: "\r", t: "\t", a: "\x07", b: "\b" };
@@ -49,6 +49,8 @@ export class MonitorLog {
   /** The last request, which more calls may follow. */
   #request: Request | null = null;
   #callsBytes = 0;
+  /** Some releases of Dragonfly print the microseconds without leading zeros, and then a 6. */
+  #isUnpadded = false;
 
   constructor(onRequest: (request: Request) => void) {
     this.#onRequest = onRequest;
@@ -98,9 +100,11 @@ export class MonitorLog {
       this.end();
       return;
     }
-    const [, seconds, milliseconds, db, address = ""] = head;
+    const [, seconds, fraction = "", db, address = ""] = head;
     this.commands += 1;
-    this.wallMs = 1_000 * Number(seconds) + Number(milliseconds);
+    this.#isUnpadded ||= fraction.length === 7 && fraction.endsWith("6");
+    const micros = this.#isUnpadded ? fraction.slice(0, -1) : fraction.padEnd(6, "0").slice(0, 6);
+    this.wallMs = 1_000 * Number(seconds) + Math.floor(Number(micros) / 1_000);
     if (address === "lua") {
       this.#callsBytes += end - start;
       if (this.#callsBytes <= CALLS_BYTES_MAX && this.#request?.db === Number(db))

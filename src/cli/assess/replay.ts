@@ -13,6 +13,7 @@ import { HASHES } from "../../server/hashes.ts";
 import { LockCollector } from "../../statistics/collector.ts";
 import { patternHash } from "../../statistics/name-pattern.ts";
 import type { PatternRow } from "../../statistics/pattern-row.ts";
+import { LogClock } from "./log-clock.ts";
 
 export interface RecordedScript {
   readonly keys: readonly string[];
@@ -31,8 +32,6 @@ const BODY = "return";
 const SHA = HASHES.sha1(BODY);
 
 export class Replay {
-  /** The time that the log covers. It does not go back when Redis's clock does. */
-  nowMs: Millis = 0;
   /** The highest number of keys, and their size at that time. */
   peak = { keys: 0, bytes: 0 };
   forgottenKeys = 0;
@@ -45,7 +44,8 @@ export class Replay {
   });
   /** Maps Redis's database numbers to those of the machine. */
   readonly #databases = new Map<number, number>();
-  #wallMs: WallMillis | null = null;
+  readonly #clock = new LogClock();
+  #wallMs: WallMillis = 0;
   #writes: RecordedScript["writes"] = [];
 
   constructor() {
@@ -58,6 +58,11 @@ export class Replay {
     };
     this.#machine = new Machine({ hashes: HASHES, scripts, commands: machineCommands });
     this.#machine.sampleLocksInto(this.#collector.samples);
+  }
+
+  /** The time that the log covers. */
+  get nowMs(): Millis {
+    return this.#clock.nowMs;
   }
 
   /** The databases of Redis that may have locks. */
@@ -82,14 +87,14 @@ export class Replay {
 
   /** Moves the time, and expires the leases that have ended. */
   advanceTo(wallMs: WallMillis): void {
-    this.nowMs += Math.max(0, wallMs - (this.#wallMs ?? wallMs));
+    this.#clock.advanceTo(wallMs);
     this.#wallMs = wallMs;
     while ((this.#machine.inspect.nextDeadlineMs() ?? Infinity) < this.nowMs) this.#apply([]);
   }
 
   has(redisDb: number, key: string): boolean {
     const db = this.#databases.get(redisDb);
-    const time = { nowMs: this.nowMs, wallMs: this.#wallMs ?? 0 };
+    const time = { nowMs: this.nowMs, wallMs: this.#wallMs };
     return db !== undefined && this.#machine.read({ kind: "exists", db, keys: [key] }, time) === 1;
   }
 
@@ -135,7 +140,7 @@ export class Replay {
     const entry = {
       level: FEATURE_LEVEL,
       nowMs: this.nowMs,
-      wallMs: this.#wallMs ?? 0,
+      wallMs: this.#wallMs,
       operations,
       clients: [client],
       proposal: null,

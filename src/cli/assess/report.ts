@@ -76,11 +76,10 @@ export function reportOf(
   watchedMs: Millis | null,
   caveats: readonly string[],
 ): Report {
-  const { replay, log, missing } = assessment;
+  const { replay, log, missing, connections } = assessment;
   const durationMs = Math.round(watchedMs ?? replay.nowMs);
   const seconds = Math.max(durationMs, DURATION_MS_MIN) / 1_000;
-  const connections = assessment.connections.all;
-  const locks = lockPatterns(replay, connections);
+  const locks = lockPatterns(replay, connections.touches);
   const clients = clientsOf(connections, locks);
   const patterns = locks
     .map((lock) => patternReport(lock, clients, seconds))

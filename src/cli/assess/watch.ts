@@ -42,7 +42,7 @@ export async function watch(
   }
 }
 
-/** Checks the server's role and reads its clients' names, as far as the user may. Returns the caveats. */
+/** Checks the server's role and reads its clients' names and subscriptions, as far as the user may. Returns the caveats. */
 async function inspect(redis: Redis, { connections }: Assessment): Promise<string[]> {
   const info = textOf(await redis.call("INFO"));
   const has = (line: string): boolean => new RegExp(`^${line}`, "m").test(info);
@@ -57,12 +57,14 @@ async function inspect(redis: Redis, { connections }: Assessment): Promise<strin
     const field = (name: string): string => new RegExp(` ${name}=(\\S*)`).exec(line)?.[1] ?? "";
     connections.setLabel(field("addr"), "name", field("name"));
     connections.setLabel(field("addr"), "driver", field("lib-name"));
+    const subscriptions = Number(field("sub")) + Number(field("psub")) + Number(field("ssub"));
+    connections.noteEarlierSubscriptions(field("addr"), subscriptions);
   }
   return [
     has("cluster_enabled:1") &&
       "This server is one node of a Redis Cluster. Assess each of the other masters too.",
     isErrorReply(list) &&
-      "Redis denied CLIENT LIST, so clients that connected earlier have no names.",
+      "Redis denied CLIENT LIST, so the names and subscriptions of clients that connected earlier are missing.",
   ].filter((text) => text !== false);
 }
 

@@ -67,6 +67,30 @@ suite(
       });
     });
 
+    test("an earlier subscription is other data, unless it was a wait for a lock", async () => {
+      await withRedisServer({}, async (server) => {
+        const named = async (name: string, ...command: string[]) => {
+          const client = await server.client();
+          await client.pipeline([["CLIENT", "SETNAME", name], command]);
+          return client;
+        };
+        const channel = "redisson_lock__channel:{job}";
+        await named("worker", "PSUBSCRIBE", "orders:*");
+        const waiter = await named("waiter", "SUBSCRIBE", channel);
+        const command = await watching(`redis://127.0.0.1:${server.port}`, "--json");
+        await waiter.call("UNSUBSCRIBE", channel);
+        for (const name of ["worker", "waiter"])
+          await (await named(name, "SET", "job", name, "NX")).call("DEL", "job");
+        await command.end("SIGINT");
+        assert.equal(
+          (JSON.parse(command.stdout) as Report).clients
+            .map(({ name, kind, hasDataNearby }) => `${name} ${kind} ${hasDataNearby}`)
+            .sort(),
+          ["waiter locks-only false", "worker locks-only true", "worker no-locks false"],
+        );
+      });
+    });
+
     test("a denied MONITOR, a missing login and a replica are explained", async () => {
       await withRedisServer({}, async (server) => {
         const redis = await server.client();

@@ -292,6 +292,23 @@ suite("migration/assess", (test) => {
     assert.equal(kinds(report), ["10.0.0.1 locks-only 1", "10.0.0.2 no-locks 1"]);
   });
 
+  test("timestamps that step back end no lease early", () => {
+    const lines = Array.from({ length: 1_000 }, (_, index) => line(7 * index, B, "GET page"));
+    lines.splice(600, 0, line(4_200, A, "DEL job"));
+    lines.splice(550, 0, take(3_850, A, "job", "me", 400));
+    const variants = {
+      dragonfly: (text: string) => text.replace(/\.(\d+)/, (_, micros) => `.${Number(micros)}6`),
+      unordered: (text: string, index: number) =>
+        index % 2 === 1 && text.includes("page") ? text.replace(/\.\d+/, ".000000") : text,
+      twoServers: (text: string, index: number) =>
+        index % 2 === 1 && text.includes("page") ? text.replace(/^17/, "16") : text,
+    };
+    for (const [name, change] of Object.entries(variants)) {
+      const report = assessed(lines.map(change));
+      assert.equal([locks(report), Math.round(report.durationMs / 1e3)], [["job 1 0"], 7], name);
+    }
+  });
+
   test("the limits allow for keys that accumulate for longer than the log lasts", () => {
     const log = (leaseMs: number): string[] =>
       Array.from({ length: 101 }, (_, id) => take(100 * id, A, `once:${id}`, "1", leaseMs));

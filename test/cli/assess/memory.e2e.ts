@@ -41,22 +41,39 @@ function* log(rounds: number): Iterable<string> {
   yield line(rounds, cron, `${SCRIPT} nightly me`, "get nightly");
 }
 
+/** Each of Redis's 10,000 connections uses each of 200 patterns. */
+function* wideLog(): Iterable<string> {
+  for (let pattern = 0; pattern < 200; pattern += 1) {
+    const name = String.fromCharCode(103 + (pattern % 20), 103 + Math.floor(pattern / 20));
+    yield Array.from({ length: 10_000 }, (_, id) =>
+      line(pattern, `0 10.0.0.${id % 250}:${30_000 + id}`, `SET ${name}:1 ${id} NX PX 30000`),
+    ).join("");
+  }
+}
+
+/** Fails if the command needs more memory than the manual states. */
+async function assessed(lines: Iterable<string>): Promise<Report> {
+  const [limitMb] = printed("migrating-from-redis.md", /(?<=less than )\d+(?= MB)/g);
+  const { command, args, env } = paxlockCommand(["assess", "-", "--json"]);
+  const child = spawn(command, ["--import", REPORT_MEMORY, ...args], { env });
+  const [stdout, stderr] = await Promise.all([
+    text(child.stdout),
+    text(child.stderr),
+    pipeline(Readable.from(lines), child.stdin),
+  ]);
+  const usedMb = Math.round(Number(/kB (\d+)/.exec(stderr)?.[1]) / 1_024);
+  const report = JSON.parse(stdout) as Report;
+  console.log(`${report.commands} lines: ${usedMb} MB`);
+  assert.ok(usedMb < Number(limitMb), `${usedMb} MB`);
+  return report;
+}
+
 suite(
   "migration/memory",
   (test) => {
     test("a long log stays within the manual's memory, and its rare overrun is still found", async () => {
-      const [limitMb] = printed("migrating-from-redis.md", /(?<=less than )\d+(?= MB)/g);
       const rounds = LINES / LINES_PER_ROUND;
-      const { command, args, env } = paxlockCommand(["assess", "-", "--json"]);
-      const child = spawn(command, ["--import", REPORT_MEMORY, ...args], { env });
-      const [stdout, stderr] = await Promise.all([
-        text(child.stdout),
-        text(child.stderr),
-        pipeline(Readable.from(log(rounds)), child.stdin),
-      ]);
-      const usedMb = Math.round(Number(/kB (\d+)/.exec(stderr)?.[1]) / 1_024);
-      console.log(`${LINES} lines: ${usedMb} MB`);
-      const { commands, patterns, clients, caveats } = JSON.parse(stdout) as Report;
+      const { commands, patterns, clients, caveats } = await assessed(log(rounds));
       assert.is(commands, LINES + 3);
       assert.equal(
         patterns.filter(({ late }) => late > 0).map(({ pattern }) => pattern),
@@ -68,7 +85,11 @@ suite(
         rounds + 53,
       );
       assert.match(caveats.join(), "keys were forgotten");
-      assert.ok(usedMb < Number(limitMb), `${usedMb} MB`);
+    });
+
+    test("many connections that use many patterns stay within it too", async () => {
+      const { clients } = await assessed(wideLog());
+      assert.equal([...new Set(clients.map(({ connections }) => connections))], [40]);
     });
   },
   { timeoutMs: 1_200_000 },
