@@ -5,6 +5,8 @@ export interface Judgement {
   readonly verdict: "lock" | "not-a-lock" | "unsure";
   /** A clause in lower case. It never contains a value. */
   readonly reason: string;
+  /** Set for a doubt that every small cache entry raises too. */
+  readonly isFaint?: true;
 }
 
 /** The things that requests were seen to do to the keys of one pattern, as bits. */
@@ -23,6 +25,10 @@ export const SEEN = {
   decremented: 32,
   /** Read the value, and did not go on to release or renew the key. */
   read: 64,
+  /** Mostly created the key right after a read had missed it. */
+  filled: 128,
+  /** Read and deleted the value in one step, whoever had written it. */
+  consumed: 256,
 } as const;
 
 /** The outcomes of the holds of one pattern, as the statistics count them. */
@@ -56,13 +62,16 @@ export function judgeTraffic({ library, seen, counts }: Evidence): Judgement {
   if (!isGuarded && (saw(SEEN.written) || !saw(SEEN.ownerChecked)))
     return notALock("they are written without a condition");
 
+  if (saw(SEEN.consumed) && !saw(SEEN.ownerChecked))
+    return notALock("they are deleted by whoever reads them, as one-time codes are");
+
   const { refused, renewals, shortened, released, expired, broken, late } = counts;
   const ended = released + late + shortened;
   if (broken > ended) return notALock("they are overwritten more often than released");
   if (saw(SEEN.ownerChecked)) return lock("their owner is checked before a release or renewal");
   const abandoned = Math.max(0, expired - late - shortened);
   if (ended > 0 && 2 * ended >= abandoned) {
-    return saw(SEEN.read) && refused === 0
+    return saw(SEEN.read) && (refused === 0 || saw(SEEN.filled))
       ? unsure("they are taken and deleted as locks are, but also read as cache entries are")
       : lock("they are taken only while free, and then released");
   }
@@ -92,6 +101,9 @@ export interface StoredKey {
 
 const LOCK_WORD = /(?<![a-z])(?:[Ll]ock|LOCK)|[a-z]Lock|[Mm]utex|[Ss]emaphore|redlock/;
 
+/** Hexadecimal, a UUID or Base64, possibly with a host or a thread. */
+const RANDOM_TOKEN = /^(?=.*\d)(?=.*[A-Za-z])[\w+/=:.@-]{16,}$/;
+
 export function judgeKey({ key, type, hasTtl, contents }: StoredKey): Judgement {
   const keeper = libraryOfData(key);
   if (keeper !== null) return notALock(`it belongs to the data of ${keeper.name}`);
@@ -104,5 +116,8 @@ export function judgeKey({ key, type, hasTtl, contents }: StoredKey): Judgement 
   if (contents.some(({ length }) => length > OWNER_BYTES_MAX))
     return notALock("its value is too long for an owner");
   if (LOCK_WORD.test(key)) return unsure("its name suggests a lock");
-  return hasTtl ? unsure("it has a TTL and a short value") : notALock("it has no TTL");
+  if (!hasTtl) return notALock("it has no TTL");
+  return contents.some((text) => RANDOM_TOKEN.test(text))
+    ? unsure("it has a TTL, and a value like an owner's random token")
+    : { ...unsure("it has a TTL and a short value"), isFaint: true };
 }

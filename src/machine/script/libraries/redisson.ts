@@ -53,6 +53,8 @@ export const redisson: Library = {
   scripts: [
     { purpose: "acquire", shas: ["149c5a8bf18676fd99e9e6e24923bd64d9b62f94"], hashProgram: lock },
     { purpose: "release", shas: ["6866459238a13a701d42f4971f12d9f3a50e2442"], hashProgram: unlock },
+    // At its start, a client tests whether the server accepts keys of two slots.
+    { purpose: "inspect", shas: ["444506ed6079843ae4590ff6caf5f677dae3a35f"] },
     // The watchdog of 3.44 to 4.9: RLock, and the fair, fenced and write locks.
     {
       purpose: "renew",

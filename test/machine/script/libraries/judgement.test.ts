@@ -21,6 +21,13 @@ const TRAFFIC: readonly [string, number, Partial<HoldCounts>, Judgement["verdict
   ["a counting semaphore", tested | incremented | decremented, {}, "unsure"],
   ["a key that suppresses duplicates", conditional, { expired: 50, refused: 3 }, "unsure"],
   ["a cache with add and invalidation", conditional | read, { released: 4 }, "unsure"],
+  [
+    "a cache with racing fills",
+    conditional | read | SEEN.filled,
+    { released: 4, refused: 1 },
+    "unsure",
+  ],
+  ["a code that is read with GETDEL", conditional | SEEN.consumed, { released: 4 }, "not-a-lock"],
   ["a cache with add", conditional | read, { expired: 4 }, "not-a-lock"],
   ["a session", written | read, { released: 4 }, "not-a-lock"],
   ["a one-time code", written | ownerChecked, { released: 4 }, "not-a-lock"],
@@ -36,6 +43,13 @@ suite("machine/script/libraries/judgement", (test) => {
       assert.is(judgeTraffic(evidence).verdict, verdict);
     });
   }
+
+  test("a TTL alone is a faint doubt, and a random token a plain one", () => {
+    const isFaint = (value: string): boolean =>
+      judgeKey({ key: "a", type: "string", hasTtl: true, contents: [value] }).isFaint === true;
+    const values = ["1", '{"id":1234567890123}', "0b7e2c1a-5d3f-4a8e-9c60-1f2e3d4c5b6a"];
+    assert.equal(values.map(isFaint), [true, true, false]);
+  });
 
   test("a stored key is a lock only if it shows its library", () => {
     const verdictOf = (key: string, type: string, hasTtl: boolean, content = "x"): string =>
