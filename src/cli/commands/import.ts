@@ -13,7 +13,7 @@ export const IMPORT_COMMAND = {
     "The command checks the keys, makes Redis and its replicas reject all writes by setting min-replicas-to-write, and copies each key with its remaining TTL. It prints how to undo the block. Let clients use Paxlock only after the command has exited with 0.",
     "You can repeat the command, for example after an interruption. It never overwrites a key in Paxlock, and never brings back a lock that was released there. To import into a tenant, log in to Paxlock as one of its users.",
     WHERE,
-    "Exit codes: 0 the import is complete, or the dry run found no problem; 1 writes cannot be blocked, a pattern selects no key, some keys cannot be copied, or you declined; 2 invalid option; 69 Redis or Paxlock is unreachable; 130 interrupted. If the copy fails or is interrupted, Redis keeps rejecting writes.",
+    "Exit codes: 0 the import is complete, or the dry run found no problem; 1 writes cannot be blocked, a pattern selects no key, unselected keys may be locks, some keys cannot be copied, or you declined; 2 invalid option; 69 Redis or Paxlock is unreachable; 130 interrupted. If the copy fails or is interrupted, Redis keeps rejecting writes.",
   ],
   operands: ["URL"],
   options: [
@@ -22,8 +22,22 @@ export const IMPORT_COMMAND = {
       name: "match",
       placeholder: "patterns",
       meaning:
-        "Copies only keys that match a glob pattern, such as lock:*. To give several patterns, repeat the option or separate them with commas. Write \\, to match a comma.",
+        "Copies only keys that match a glob pattern, such as lock:*, and the keys that their library keeps beside them. To give several patterns, repeat the option or separate them with commas. Write \\, to match a comma.",
       default: "all keys",
+      repeats: true,
+    },
+    {
+      name: "unsure",
+      placeholder: "patterns",
+      meaning:
+        "Asks whether to copy the keys that match. paxlock assess names such patterns. Without a terminal, move each to --match or --skip.",
+      repeats: true,
+    },
+    {
+      name: "skip",
+      placeholder: "patterns",
+      meaning:
+        "Leaves unselected keys that match in Redis without asking, although they may be locks. It does not override --match.",
       repeats: true,
     },
     ...NODE_OPTIONS,
@@ -65,6 +79,6 @@ export const IMPORT_COMMAND = {
       meaning:
         "Copies the keys without blocking writes, because you have blocked them yourself. The import fails if it notices that a key changed during the copy.",
     },
-    { name: "yes", meaning: "Skips the confirmation on a terminal." },
+    { name: "yes", meaning: "Skips the confirmation on a terminal, and asks no other question." },
   ],
 } as const satisfies Command;

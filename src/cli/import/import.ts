@@ -12,6 +12,7 @@ import { stopSignal } from "../unless-stopped.ts";
 import { Destination } from "./destination.ts";
 import { importOptions, type ImportOptions } from "./options.ts";
 import { runPass, type Tally } from "./pass.ts";
+import { Questions, unanswered } from "./questions.ts";
 import { Redis } from "./redis.ts";
 import { keyCount, keyText, selectionText, tallyText, undoText } from "./report.ts";
 import type { KeyName } from "./selection.ts";
@@ -75,9 +76,12 @@ class Import {
   /** True once the copy has begun. */
   hasCopied = false;
   #hasPrintedUndo = false;
+  readonly #questions: Questions;
 
   constructor(parts: Parts) {
     this.#parts = parts;
+    const { patterns, unsure, has } = parts.options;
+    this.#questions = new Questions(patterns, unsure, process.stdin.isTTY && !has("yes"));
   }
 
   async start(): Promise<void> {
@@ -90,6 +94,7 @@ class Import {
             `${problem}\nAfter a failover, it would grant locks. Block or stop it yourself, and add --skip-replicas.`,
         );
     objections.push(...this.#restartObjections(block?.restartProblems ?? []));
+    objections.push(...(await this.#questions.askAboutUnsure()));
     // While Redis is blocked, a check would only prolong the outage.
     if (isDryRun || this.#isWritable) objections.push(...(await this.#check()));
     if (objections.length > 0) {
@@ -133,7 +138,10 @@ class Import {
 
   #patternObjections({ selection }: Tally): string[] {
     if (this.#parts.options.has("allow-unmatched")) return [];
-    return selection.unmatched.map(
+    const given = selection.unmatched.filter((each) =>
+      this.#parts.options.patterns.match?.includes(each),
+    );
+    return given.map(
       (pattern) =>
         `--match ${keyText(pattern)} selects no key. Correct it, or add --allow-unmatched if no such lock is held.`,
     );
@@ -142,9 +150,9 @@ class Import {
   /** Prints what a copy would do, and returns the reasons not to start it. */
   async #check(): Promise<string[]> {
     const { options } = this.#parts;
-    const tally = await this.#pass("check", { samples: true });
+    const tally = await this.#passUntilAnswered("check");
     print(selectionText(tally) + tallyText(tally, "check"));
-    const objections = this.#patternObjections(tally);
+    const objections = [...this.#patternObjections(tally), ...unanswered(tally.unselected.doubts)];
     if (tally.failures.length > 0 && !options.has("allow-partial")) {
       objections.push(
         `${keyCount(tally.failures.length)} cannot be copied. Select only your locks with --match, or add --allow-partial.`,
@@ -185,13 +193,14 @@ class Import {
     this.hasCopied = true;
     const wasChecked = this.#isWritable;
     const knowsOtherData = wasChecked && options.has("block-other-data");
-    const tally = await this.#pass("copy", { samples: !knowsOtherData });
+    const tally = await (knowsOtherData ? this.#pass("copy") : this.#passUntilAnswered("copy"));
     const hasOtherData = this.#hasUnconfirmedData(tally);
     if (!wasChecked || hasOtherData) print(selectionText(tally));
     print(tallyText(tally, "copy"));
     if (block === null) await this.#requireUnchanged(tally);
     else await block.verify();
     const objections = wasChecked ? [] : this.#patternObjections(tally);
+    objections.push(...unanswered(tally.unselected.doubts));
     if (hasOtherData) {
       const keys = `${keyCount(tally.other)} that you did not select`;
       const finding = wasChecked ? `${keys} appeared after the check` : `Redis has ${keys}`;
@@ -223,6 +232,14 @@ class Import {
     );
   }
 
+  /** Repeats the pass while the user answers questions about unselected keys. */
+  async #passUntilAnswered(mode: "check" | "copy"): Promise<Tally> {
+    let tally: Tally;
+    do tally = await this.#pass(mode, { samples: true });
+    while (await this.#questions.ask(tally.unselected.doubts));
+    return tally;
+  }
+
   async #pass(mode: "check" | "copy", { samples = false } = {}): Promise<Tally> {
     const screen = new Screen(process.stdout);
     let shownMs = performance.now();
@@ -232,7 +249,13 @@ class Import {
       screen.show(`${mode === "copy" ? "Copying" : "Checking"}: ${done} of about ${total} keys\n`);
     };
     try {
-      return await runPass({ ...this.#parts, mode, samples, progress });
+      return await runPass({
+        ...this.#parts,
+        patterns: this.#questions.patterns,
+        mode,
+        samples,
+        progress,
+      });
     } finally {
       if (screen.inPlace) screen.show("");
     }

@@ -8,6 +8,7 @@ import type { NodeAddress } from "../connection/node-client.ts";
 import { IMPORT_COMMAND } from "../commands/import.ts";
 import { splitOptions } from "../own-options.ts";
 import { addressOf, databaseOf } from "../connection/target.ts";
+import type { Patterns } from "./selection.ts";
 import { sourceOf, TLS_OPTIONS } from "./source-address.ts";
 
 type Flag = Exclude<(typeof IMPORT_COMMAND.options)[number], { placeholder: string }>["name"];
@@ -21,8 +22,9 @@ export interface ImportOptions {
   readonly target: NodeAddress;
   /** Null if each key keeps its database number. */
   readonly targetDb: number | null;
-  /** Glob patterns, as byte strings. Empty for all keys. */
-  readonly patterns: readonly string[];
+  readonly patterns: Patterns;
+  /** The patterns to ask about. */
+  readonly unsure: readonly string[];
   readonly warnings: readonly string[];
   readonly has: (flag: Flag) => boolean;
 }
@@ -38,17 +40,25 @@ export function importOptions(argv: readonly string[]): ImportOptions {
       `to copy into database ${targetDb}, name one source database, as in redis://host/0`,
     );
   }
-  const match = own.get("match") ?? "";
-  const patterns = splitPatterns(toBytes(match));
-  if (own.has("match") && patterns.length === 0) throw new UsageError("--match names no pattern");
+  const lists = ["match", "unsure", "skip"] as const;
+  const [match = [], unsure = [], skip = []] = lists.map((name) => {
+    const patterns = splitPatterns(toBytes(own.get(name) ?? ""));
+    if (own.has(name) && patterns.length === 0) throw new UsageError(`--${name} names no pattern`);
+    return patterns;
+  });
+  const selectsAll = match.length + unsure.length === 0;
+  if (selectsAll && skip.length > 0) throw new UsageError("--skip needs --match or --unsure");
   return {
     source,
     sourceLogin: redisCliLogin(source, own),
     sourceDb,
     target: addressOf(split),
     targetDb,
-    patterns,
-    warnings: patternWarnings(match).map((warning) => `--match: ${warning}`),
+    patterns: { match: selectsAll ? null : match, skip },
+    unsure,
+    warnings: lists.flatMap((name) =>
+      patternWarnings(own.get(name) ?? "").map((warning) => `--${name}: ${warning}`),
+    ),
     has: (flag) => own.has(flag),
   };
 }

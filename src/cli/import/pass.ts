@@ -5,14 +5,16 @@ import { copyCommand, type Destination } from "./destination.ts";
 import type { ImportOptions } from "./options.ts";
 import { covers, markerKey } from "./markers.ts";
 import { itemsOf, textOf, type Redis } from "./redis.ts";
-import { Selection, type KeyName } from "./selection.ts";
+import { Selection, type KeyName, type Patterns } from "./selection.ts";
 import { neverExpires, readKeys, scanKeys } from "./source-keys.ts";
 import { throwIfInterrupted } from "./stopped.ts";
+import { Unselected } from "./unselected.ts";
 
 const CONFLICT = "the key also exists in Paxlock, so two clients may hold this lock";
 
 export interface Tally {
   readonly selection: Selection;
+  readonly unselected: Unselected;
   /** The keys that were copied, or that would be. */
   readonly copied: KeyName[];
   /** The number of copied keys that never expire. */
@@ -27,9 +29,10 @@ export interface Tally {
 export interface Pass {
   readonly redis: Redis;
   readonly destination: Destination;
-  readonly options: Pick<ImportOptions, "sourceDb" | "targetDb" | "patterns">;
+  readonly options: Pick<ImportOptions, "sourceDb" | "targetDb">;
+  readonly patterns: Patterns;
   readonly mode: "check" | "copy";
-  /** True if the pass collects a sample of the unselected keys. */
+  /** True if the pass examines the unselected keys. */
   readonly samples: boolean;
   readonly signal: AbortSignal;
   /** Called after each batch with the number of keys examined, and an estimate of their total. */
@@ -38,21 +41,30 @@ export interface Pass {
 
 export async function runPass(pass: Pass): Promise<Tally> {
   const { redis, destination, options, signal } = pass;
-  const selection = new Selection(options.patterns);
-  const tally: Tally = { selection, copied: [], withoutTtl: 0, earlier: 0, other: 0, failures: [] };
+  const selection = new Selection(pass.patterns.match);
+  const unselected = new Unselected(pass.patterns.skip);
+  const tally: Tally = {
+    selection,
+    unselected,
+    copied: [],
+    withoutTtl: 0,
+    earlier: 0,
+    other: 0,
+    failures: [],
+  };
   const sizes = await redis.databases();
   const total = [...sizes.values()].reduce((sum, size) => sum + size.keys, 0);
   for (const [db, size] of sizes) {
     if (db !== (options.sourceDb ?? db)) {
       tally.other += size.keys;
-      if (size.withTtl > 0) selection.otherDatabases.set(db, size.withTtl);
+      if (size.withTtl > 0) unselected.otherDatabases.set(db, size.withTtl);
       continue;
     }
     await redis.require("SELECT", String(db));
     for await (const { keys, skipped } of scanKeys(redis, (key) => selection.select(key))) {
       throwIfInterrupted(signal);
       tally.other += skipped.length;
-      if (pass.samples) await selection.sampleFrom(redis, db, skipped);
+      if (pass.samples) await unselected.examine(redis, db, skipped);
       if (keys.length > 0) {
         await destination.select(options.targetDb ?? db);
         await runBatch(pass, { db, keys }, tally);

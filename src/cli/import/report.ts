@@ -1,7 +1,7 @@
 /** The text that `paxlock import` prints. */
 import { fromBytes } from "../../config/values.ts";
 import type { Tally } from "./pass.ts";
-import { SAMPLE_KEYS_MAX } from "./selection.ts";
+import { SAMPLE_KEYS_MAX, type Doubt } from "./unselected.ts";
 
 /** A Redis that holds other data can have millions of keys that cannot be copied. */
 const FAILURES_SHOWN = 100;
@@ -13,12 +13,14 @@ export function keyCount(count: number): string {
 
 /** Shows what each pattern selects, and what no pattern selects. */
 export function selectionText({
-  selection: { counts, sample, otherDatabases },
+  selection: { counts, companions },
+  unselected: { sample, otherDatabases },
   other,
 }: Tally): string {
   const lines = [...counts].map(
     ([pattern, count]) => `Pattern ${keyText(pattern)}: ${keyCount(count)}`,
   );
+  if (companions > 0) lines.push(`Selected because their lock matches: ${keyCount(companions)}`);
   const suspects = [
     ...[...sample.values()].map(({ db, key }) => `  database ${db}, key ${keyText(key)}`).sort(),
     ...(sample.size < SAMPLE_KEYS_MAX ? [] : ["  and possibly keys with other prefixes"]),
@@ -55,6 +57,23 @@ export function undoText(commands: readonly (readonly string[])[]): string {
 
 function shellWord(word: string): string {
   return /^[\w./:@-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+}
+
+/** Writes a pattern, whose only wildcard is `*`, as an item of a list. `?` replaces each byte that cannot be typed. */
+export function patternOption(pattern: string): string {
+  const text =
+    fromBytes(pattern)?.replaceAll(/\p{C}|(?! )\p{Z}/gu, (each) =>
+      "?".repeat(Buffer.byteLength(each)),
+    ) ?? pattern.replaceAll(/[^ -~]/g, "?");
+  // A list does not end an item inside braces, so a brace without its partner is escaped too.
+  return text.replaceAll(/\\.|[ ,;|]|^["'“‘-]|\{(?![^{]*\})/g, (each) =>
+    each.length === 1 ? `\\${each}` : each,
+  );
+}
+
+export function doubtText({ pattern, example, reason }: Doubt): string {
+  const subject = `Keys that match ${shellWord(patternOption(pattern))} may be locks`;
+  return example === null ? subject : `${subject}. One is ${keyText(example)}, and ${reason}`;
 }
 
 /** Quotes a key as redis-cli reads it, with `\xHH` for each byte that is not printable text. */

@@ -1,4 +1,4 @@
-/** Asks the user a yes-or-no question on the terminal. */
+/** Asks the user a question on the terminal. */
 import { createInterface } from "node:readline/promises";
 
 /** Returns true if the user answers yes. Ctrl-C and Ctrl-D count as no. */
@@ -6,6 +6,14 @@ export async function confirm(
   question: string,
   output: NodeJS.WriteStream = process.stdout,
 ): Promise<boolean> {
+  return /^y(es)?$/i.test(await answerTo(`${question} [y/N]`, output));
+}
+
+/** Returns the line that the user types, or an empty string after Ctrl-C or Ctrl-D. */
+export async function answerTo(
+  question: string,
+  output: NodeJS.WriteStream = process.stdout,
+): Promise<string> {
   const terminal = createInterface({ input: process.stdin, output });
   try {
     const closed = new Promise<string>((resolve) => {
@@ -13,8 +21,7 @@ export async function confirm(
         resolve("");
       });
     });
-    const answer = await Promise.race([terminal.question(`${question} [y/N] `), closed]);
-    return /^y(es)?$/i.test(answer.trim());
+    return (await Promise.race([terminal.question(`${question} `), closed])).trim();
   } finally {
     terminal.close();
   }

@@ -29,6 +29,7 @@ int RedisModule_OnLoad(void **ctx) {
 async function confirmAfter(
   { url, port }: Setup,
   meanwhile: () => Promise<unknown>,
+  { options = [], answers = [] }: { options?: string[]; answers?: string[] } = {},
 ): Promise<string> {
   const { command, args = [] } = paxlockCommand([
     "import",
@@ -37,6 +38,7 @@ async function confirmAfter(
     String(port),
     "--match",
     "lock:*",
+    ...options,
   ]);
   const line = [command, ...args].map((word) => `'${word}'`).join(" ");
   const child = spawn("script", ["-qfec", line, "/dev/null"], {
@@ -46,6 +48,10 @@ async function confirmAfter(
   let output = "";
   child.stdout.on("data", (chunk: Buffer) => (output += chunk.toString()));
   try {
+    for (const [index, answer] of answers.entries()) {
+      await until("a doubt", async () => output.split("[copy/skip]").length > index + 1 || null);
+      child.stdin.write(`${answer}\n`);
+    }
     await until("the question", () => Promise.resolve(output.includes("[y/N]") || null));
     await meanwhile();
     child.stdin.write("y\n");
@@ -89,6 +95,21 @@ suite(
         assert.not.match(repeated.stdout, "Switch your clients");
       }));
 
+    test("on a terminal, the import asks about each pattern that may be a lock", () =>
+      withBoth([], async (setup) => {
+        const keys = ["lock:a", "once:1", "mutex:1", "semaphore:1"];
+        await setup.redis.pipeline(keys.map((key) => ["SET", key, "me", "PX", TTL]));
+        const output = await confirmAfter(setup, async () => undefined, {
+          options: ["--unsure", "once:*", "--block-other-data"],
+          answers: ["copy", "skip", "c"],
+        });
+        assert.match(output, "The import is complete");
+        assert.equal(
+          await setup.paxlock.pipeline(keys.map((key) => ["EXISTS", key])),
+          [1, 1, 0, 1],
+        );
+      }));
+
     test("a counter is not listed as a lock, but keeps its value and cannot be acquired", () =>
       withBoth([], async ({ redis, paxlock, url, run, port }) => {
         const values = {
@@ -123,7 +144,7 @@ suite(
         assert.is(await isBlocked(redis), false);
 
         const late = await confirmAfter(setup, async () => {
-          await redis.call("SET", "mutex:late", "me", "PX", TTL);
+          await redis.call("SET", "late:1", "me", "PX", TTL);
           await (await server.client()).call("CLIENT", "SETNAME", "witness");
           await redis.call("CONFIG", "SET", "timeout", 3);
           await until(
@@ -133,17 +154,17 @@ suite(
         });
         assert.match(
           late,
-          /"mutex:late".*Copied: 1 key.*appeared after the check.*still rejects writes/s,
+          /"late:1".*Copied: 1 key.*appeared after the check.*still rejects writes/s,
         );
 
         const repeat = (...options: readonly string[]) =>
           setup.run(setup.url, "--match", "lock:*", ...options);
         const unchanged = await repeat();
-        expectExit(unchanged, 1, '"mutex:late"', "--block-other-data");
+        expectExit(unchanged, 1, '"late:1"', "--block-other-data");
         assert.not.match(unchanged.stdout, "Switch your clients");
         expectExit(await repeat("--dry-run"), 1, "--block-other-data");
         expectExit(await repeat("--block-other-data"), 0, "Switch your clients");
-        expectExit(await repeat("--match", "mutex:*"), 0, "Copied: 1 key");
+        expectExit(await repeat("--match", "late:*"), 0, "Copied: 1 key");
       }));
 
     test("the import fails over from a node without a majority, but not to a server that is not Paxlock", () =>

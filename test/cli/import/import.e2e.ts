@@ -57,6 +57,29 @@ const READ_ALL = [
 suite(
   "cli/import",
   (test) => {
+    test("a pattern selects its locks' companion keys, and keys that may be locks need an answer", () =>
+      withBoth([], async ({ redis, paxlock, url, run }) => {
+        const owner = "45983120-c9bf-4135-8767-51679485dce8:1";
+        const companions = [`{doc:1}:${owner}:rwlock_timeout:1`, "redisson_lock_token:{doc:2}"];
+        await redis.pipeline([
+          ...["doc:1", "seat:1"].map((key) => ["HSET", key, owner, 1]),
+          ...companions.map((key) => ["SET", key, 1]),
+          ["MSET", "job:1", "s3cret-0123456789", "page:1", "s3cret", "once:1", 1],
+          ["SET", "redisson_lock_token:{idle:1}", 5],
+          ...["doc:1", "seat:1", "job:1", "page:1"].map((key) => ["PEXPIRE", key, TTL]),
+        ]);
+        const doc = (...args: string[]) =>
+          run(url, "--already-blocked", "--match", "doc:*", ...args);
+        const asked = await doc("--dry-run", "--unsure", "once:*");
+        expectExit(asked, 1, "because their lock matches: 2 keys", "lock of Redisson");
+        assert.equal(asked.stderr.match(/(?<=match ')\w+/g), ["once", "idle", "job", "seat"]);
+        expectExit(await doc("--yes"), 1, "'seat:*' may be locks");
+        expectExit(await doc("--match", "seat:*", "--skip", "job:*,idle:*"), 0, "is complete");
+        assert.is(await paxlock.call("GET", "job:1"), null);
+        for (const key of [...companions, "seat:1"])
+          assert.is(await paxlock.call("EXISTS", key), 1);
+      }));
+
     test("every type is copied with its TTL, and a repeat neither overwrites nor revives a lock", () =>
       withBoth(
         ["--min-replicas-max-lag", "0"],
