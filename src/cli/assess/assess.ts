@@ -2,14 +2,18 @@
 import { createReadStream } from "node:fs";
 import { addAbortSignal } from "node:stream";
 import { getSystemErrorMap } from "node:util";
+import { formatEndpoint } from "../../base/address.ts";
 import { formatDuration } from "../../base/format-duration.ts";
 import { ASSESS_COMMAND } from "../commands/assess.ts";
+import { SOURCE_OPTIONS } from "../commands/shared-options.ts";
+import type { NodeAddress } from "../connection/node-client.ts";
 import { sourceOf } from "../import/source-address.ts";
 import { CommandFailed, UsageError } from "../output/complain.ts";
 import { Screen } from "../output/screen.ts";
 import { ownDuration, splitOptions } from "../own-options.ts";
 import { stopSignal } from "../unless-stopped.ts";
 import { Assessment } from "./assessment.ts";
+import type { Source } from "./next-steps.ts";
 import { reportText } from "./report-text.ts";
 import { reportOf } from "./report.ts";
 import type { Outcome } from "./watch.ts";
@@ -30,6 +34,7 @@ export async function assess(argv: readonly string[]): Promise<void> {
   const unused = address === null ? [...own.keys()].find((name) => name !== "json") : undefined;
   if (unused !== undefined)
     throw new UsageError(`--${unused} needs a redis:// URL, and does not apply to a log`);
+  const importSource = address === null ? undefined : importSourceOf(address, own);
   const durationMs = ownDuration(own, DURATION);
 
   const assessment = new Assessment();
@@ -62,9 +67,25 @@ export async function assess(argv: readonly string[]): Promise<void> {
   assessment.log.end();
   const { watchedMs, caveats, failure } = outcome;
   const early = failure === null ? [] : ["The watch ended early."];
-  const report = reportOf(assessment, watchedMs, [...early, ...caveats]);
+  const report = reportOf(assessment, watchedMs, [...early, ...caveats], importSource);
   process.stdout.write(own.has("json") ? `${JSON.stringify(report)}\n` : reportText(report));
   if (failure !== null) throw failure;
+}
+
+function importSourceOf(address: NodeAddress, own: ReadonlyMap<string, string>): Source {
+  const { user, userMayBePassword, password, tls } = address;
+  const login =
+    user === undefined || userMayBePassword === true ? "" : `${encodeURIComponent(user)}@`;
+  const needsPassword = password !== "" || userMayBePassword === true;
+  const options = SOURCE_OPTIONS.flatMap(({ name }) => {
+    const value =
+      own.get(name) ?? (name === "source-password-file" && needsPassword ? "FILE" : null);
+    return value === null ? [] : [`--${name}`, value];
+  });
+  return {
+    url: `${tls === undefined ? "redis" : "rediss"}://${login}${formatEndpoint(address)}`,
+    options,
+  };
 }
 
 /** No error quotes the path or a line: the path may be a mistyped URL with a password, and a line has values. */

@@ -1,10 +1,11 @@
 /** Passes each request of a MONITOR log to the replay and to the table of connections. */
+import { SEEN } from "../../machine/script/libraries/judgement.ts";
 import type { Call } from "./call.ts";
 import { callOf } from "./call.ts";
+import { Checks } from "./checks.ts";
 import type { Label } from "./connections.ts";
 import { Connections } from "./connections.ts";
-import { commandIntent, dataIntent, isScript, ScriptIntents, SIGN } from "./intent.ts";
-import { isLockHelper } from "./libraries.ts";
+import { dataIntent, isCompanion, isScript, ScriptIntents } from "./intent.ts";
 import type { Request } from "./monitor-log.ts";
 import { MonitorLog } from "./monitor-log.ts";
 import { Replay } from "./replay.ts";
@@ -21,6 +22,7 @@ export class Assessment {
   scripts = 0;
   scriptsWithCalls = 0;
   readonly #scriptIntents = new ScriptIntents();
+  readonly #checks = new Checks(this.replay);
 
   #add({ wallMs, db, address, args, calls: lines }: Request): void {
     const { replay } = this;
@@ -37,8 +39,9 @@ export class Assessment {
     if (calls.length > 0) this.scriptsWithCalls += 1;
     const intent = isScript(call)
       ? this.#scriptIntents.intentOf(call, calls, isTracked)
-      : commandIntent(call, isTracked);
-    if ((intent.signs & (SIGN.conditional | SIGN.tested)) !== 0) replay.open(db);
+      : this.#checks.intentOf(address, db, call);
+    if (intent.findings.some(({ seen }) => (seen & (SEEN.conditional | SEEN.tested)) !== 0))
+      replay.open(db);
     if (intent.replay !== null) replay.run(db, address, intent.replay);
     if (!call.isMissing || isScript(call)) this.connections.note(address, db, call.name, intent);
   }
@@ -51,7 +54,7 @@ export class Assessment {
 
   #noteChannels(address: string, { name, args }: Call): void {
     if (!name.endsWith("subscribe")) return;
-    const count = args.slice(1).filter(isLockHelper).length;
+    const count = args.slice(1).filter((channel) => isCompanion(channel)).length;
     this.connections.noteLockChannels(address, name.endsWith("unsubscribe") ? -count : count);
   }
 

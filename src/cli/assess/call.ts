@@ -1,7 +1,7 @@
 /** Describes one Redis command of a client or a script, with the help of our command table. */
 import { findKeys } from "../../commands/command-keys.ts";
 import { commandNamed, lookup } from "../../commands/table.ts";
-import { isQueueKey } from "./libraries.ts";
+import { libraryOfData } from "../../machine/script/libraries/names.ts";
 
 /** What a command serves, if it does not serve a lock. */
 export type Use = "cache" | "queue" | "counters" | "messages" | "data";
@@ -42,8 +42,13 @@ export function callOf(args: readonly string[]): Call {
   const keys = isMessage ? args.slice(1, 2) : (findKeys(spec, args) ?? []).map(({ key }) => key);
   let use: Use | null = COUNTING.test(name) ? "counters" : (USES[group] ?? "data");
   if (keys.length === 0 || group === "transactions") use = isWrite ? "cache" : null;
-  else if (keys.some(isQueueKey)) use = "queue";
+  else if (libraryOfData(keys[0] ?? "") !== null) use = "queue";
   return { args, name, keys, isWrite, isMissing: false, use };
+}
+
+/** Returns the amount that a command adds to a counter, or 0. */
+export function countChange({ name, args: [, , amount = "1"] }: Call): number {
+  return COUNTING.test(name) ? (name.startsWith("incr") ? 1 : -1) * Number(amount) : 0;
 }
 
 /** The second argument is a part of the name only after a command with subcommands. Otherwise it is a key or a value. */

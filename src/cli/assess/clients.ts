@@ -54,7 +54,7 @@ function joined(groups: readonly Group[], added: Group): Group[] {
   const locks = [...added.locks];
   const isLinked = (group: Group): boolean =>
     group.locks.size + locks.length === 0 || locks.some((lock) => group.locks.has(lock));
-  const [first, ...others] = [...groups.filter(isLinked), added] as [Group, ...Group[]];
+  const [first = added, ...others] = [...groups.filter(isLinked), added];
   for (const other of others) {
     const keepsData = first.uses.size === 0 && other.uses.size > 0;
     first.connections.splice(keepsData ? 0 : Infinity, 0, ...other.connections);

@@ -3,7 +3,7 @@ import type { Use } from "./call.ts";
 import type { Intent } from "./intent.ts";
 import type { Replay } from "./replay.ts";
 import type { Touch } from "./touches.ts";
-import { Touches, TouchSet } from "./touches.ts";
+import { mayLock, Touches, TouchSet } from "./touches.ts";
 
 export interface Label {
   /** From CLIENT SETNAME. */
@@ -84,14 +84,12 @@ export class Connections {
   }
 
   note(address: string, db: number, command: string, intent: Intent): void {
-    const { keys, signs, library, use, hasOtherWrites = false } = intent;
+    const { findings, use, hasOtherWrites = false } = intent;
     if (use === null) return;
     const connection = this.#at(address);
-    if (keys.length === 0 || hasOtherWrites) connection.uses.set(command, use);
-    // Most commands of a cache end here.
-    if (signs === 0 && library === null && connection.uses.has(command)) return;
-    for (const key of keys)
-      connection.touches.add(this.#touches.add({ db, key, command, use, signs, library }));
+    if (findings.length === 0 || hasOtherWrites) connection.uses.set(command, use);
+    for (const finding of findings)
+      connection.touches.add(this.#touches.add({ db, command, use }, finding));
     if (this.#touches.isFull) this.#compact();
   }
 
@@ -142,8 +140,8 @@ export class Connections {
     this.#open.delete(address);
     if (connection.isUnused) return;
     const touches = connection.touches.values();
-    const mayLock = touches.some((index) => this.touches[index]?.signs !== 0);
-    const kind = `${mayLock} ${uses.size > 0}`;
+    const locks = touches.some((index) => mayLock(this.touches[index] as Touch));
+    const kind = `${locks} ${uses.size > 0}`;
     const own = `${kind} ${host} ${label.name} ${label.driver}`;
     const hasRoom = this.#merged.has(own) || this.#merged.size < MERGED_MAX;
     let merged = this.#merged.get(hasRoom ? own : kind);

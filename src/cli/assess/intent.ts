@@ -1,28 +1,16 @@
-/** Decides which requests may concern a lock, and what to replay for them. */
+/** Decides which requests may concern a lock, what each shows about its keys, and what to replay for it. */
+import { identifyCall } from "../../machine/script/libraries/catalogue.ts";
+import { OWNER_BYTES_MAX, SEEN } from "../../machine/script/libraries/judgement.ts";
+import { companionOf, libraryOfData, libraryOfLock } from "../../machine/script/libraries/names.ts";
 import { HASHES } from "../../server/hashes.ts";
 import type { Call, Use } from "./call.ts";
-import { identify, isLockHelper, isQueueKey } from "./libraries.ts";
+import { countChange } from "./call.ts";
 import type { RecordedScript } from "./replay.ts";
-
-/** The signs that a pattern is a lock or is none, as bits. */
-export const SIGN = {
-  /** SET NX or a variant. */
-  conditional: 1,
-  /** A script has tested the key and then created it with a lease. Rate limiters do that too. */
-  tested: 2,
-  /** A script has released or renewed a hold whose grant is not in the replay. */
-  earlier: 4,
-  /** The key was in the replay. */
-  tracked: 8,
-  /** The key was created with NX and then incremented. */
-  counter: 16,
-} as const;
+import type { Finding } from "./touches.ts";
 
 export interface Intent {
-  /** The keys that may be locks. If there are none, the request certainly has its `use`. */
-  readonly keys: readonly string[];
-  readonly signs: number;
-  readonly library: string | null;
+  /** One for each key that may be a lock. If there are none, the request certainly has its `use`. */
+  readonly findings: readonly Finding[];
   /** What the request serves if its keys turn out to be no locks. Null if it keeps no data. */
   readonly use: Use | null;
   /** True for a script that also writes other keys, which a move of the lock would take along. */
@@ -32,9 +20,7 @@ export interface Intent {
 
 type IsTracked = (key: string) => boolean;
 
-/** An owner is a token or a host name. A longer value is a cache entry. */
-const OWNER_BYTES_MAX = 256;
-/** Each key costs a lookup, and only a cache reads more at once. Redisson renews 100 locks per script. */
+/** Each key costs a lookup, and only a cache or a batch of renewals has more. */
 const KEYS_MAX = 256;
 const ACQUIRE_SCRIPTS_MAX = 1_000;
 
@@ -42,6 +28,7 @@ const words = (text: string): ReadonlySet<string> => new Set(text.split(" "));
 const SCRIPTS = words("eval evalsha eval_ro evalsha_ro fcall fcall_ro");
 const LOCK_READS = words("get exists ttl pttl type hget hexists zscore");
 const OWNER_CHECKS = words("get hexists zscore");
+const SETS = words("set setex psetex");
 const DELETES = words("del unlink delex delifeq getdel hdel zrem");
 const EXPIRES = words("expire pexpire expireat pexpireat persist hexpire hpexpire");
 /** Semaphores remove the expired holders before every step, also before one that fails. */
@@ -51,21 +38,52 @@ export function isScript({ name }: Call): boolean {
   return SCRIPTS.has(name);
 }
 
-export function commandIntent(call: Call, isTracked: IsTracked): Intent {
+/** True for a key or channel that a library uses besides a lock. A name that could be data counts only beside its lock. */
+export function isCompanion(name: string, beside: readonly string[] = []): boolean {
+  const companion = companionOf(name);
+  return (
+    companion !== null &&
+    (!companion.isAmbiguous || companion.locks.some((lock) => beside.includes(lock)))
+  );
+}
+
+/** True for a command that releases or renews a lock, if its key is one. */
+export function changesHold(call: Call): boolean {
+  return DELETES.has(call.name) || EXPIRES.has(call.name) || hasOption(call, /^(?:xx|ifeq)$/i);
+}
+
+/** `isWatched` is true if the connection has sent WATCH for the first key. */
+export function commandIntent(call: Call, isTracked: IsTracked, isWatched: boolean): Intent {
   const { args, name, keys, use, isWrite } = call;
   const [key] = keys;
   if (key === undefined || use === null || keys.length > KEYS_MAX) return dataIntent(use);
-  if (isLockHelper(key)) return dataIntent(null);
+  if (isCompanion(key)) return dataIntent(null);
   if (use === "queue" || use === "messages") return dataIntent(use);
-  let signs = keys.some(isTracked) ? SIGN.tracked : 0;
-  if (signs !== 0 && use === "counters") signs |= SIGN.counter;
-  if (isConditional(call)) signs |= SIGN.conditional;
-  if (takesField(call)) signs |= SIGN.tested;
-  const changesHold = DELETES.has(name) || EXPIRES.has(name) || hasOption(call, /^(?:xx|ifeq)$/i);
-  if (signs === 0 && !changesHold && !LOCK_READS.has(name)) return dataIntent(use);
+  const isKnown = keys.some(isTracked);
+  let seen = isKnown ? countSign(call) : 0;
+  let replay = args;
+  if (isConditional(call) || takesField(call)) seen |= SEEN.conditional;
+  else if (name === "getdel") seen |= SEEN.consumed;
+  else if (name === "delifeq" || hasOption(call, /^ifeq$/i)) seen |= SEEN.ownerChecked;
+  else if (SETS.has(name) && !changesHold(call)) {
+    if (!isWatched) seen |= SEEN.written;
+    else if (!isKnown && hasLease(call) && addsOwner(call)) {
+      seen |= SEEN.tested;
+      replay = asConditional(call);
+    }
+  }
+  if (seen === 0 && !isKnown && !changesHold(call) && !LOCK_READS.has(name)) return dataIntent(use);
+  const owners = isWrite || name === "hexists" ? args.slice(2, 3) : [];
+  const library = seen === SEEN.written ? null : (libraryOfLock(key, owners)?.name ?? null);
+  const findings = keys.map((each) => ({
+    key: each,
+    seen,
+    library: each === key ? library : null,
+  }));
+  if (seen === SEEN.written && !isKnown) return { findings, use, replay: null };
   // Redisson's isHeldByCurrentThread() names the owner, and often replaces a late unlock.
-  const check = name === "hexists" ? { keys, owners: args.slice(2), writes: [] } : null;
-  return { keys, signs, library: null, use, replay: isWrite ? args : check };
+  const check = name === "hexists" ? { keys, owners, writes: [] } : null;
+  return { findings, use, replay: isWrite ? replay : check };
 }
 
 export class ScriptIntents {
@@ -74,56 +92,74 @@ export class ScriptIntents {
 
   /** A script without calls has failed, usually with NOSCRIPT. */
   intentOf(script: Call, calls: readonly Call[], isTracked: IsTracked): Intent {
-    const own = calls.filter(({ keys: [key = ""], use }) => use !== null && !isLockHelper(key));
+    const isHelper = (key = ""): boolean => isCompanion(key, script.keys);
+    const own = calls.filter(({ keys: [key], use }) => use !== null && !isHelper(key));
     if (own.length === 0) return dataIntent(null);
     const data = own.filter(({ use }) => use !== "messages");
-    const keys = [...new Set(data.flatMap((call) => call.keys))];
+    const allKeys = [...new Set(data.flatMap((call) => call.keys))];
     const isQueue = data.some(({ use }) => use === "queue");
     const use = isQueue ? "queue" : data.length === 0 ? "messages" : "data";
-    if (keys.length > KEYS_MAX || keys.some(isQueueKey)) return dataIntent(use);
+    if ([...script.keys, ...allKeys].some((key) => libraryOfData(key) !== null))
+      return dataIntent(use);
 
     const [, text = "", count = "0"] = script.args;
+    const args = script.args.slice(3 + Number(count));
     const body = script.name === "eval" || script.name === "eval_ro" ? text : null;
     const sha = body === null ? text.slice(0, 40).toLowerCase() : HASHES.sha1(body);
-    const { library, purpose } = identify(sha, body, script.keys);
+    const { library, purpose } = identifyCall({ sha, body, keys: script.keys, args });
+    if (allKeys.length > KEYS_MAX && library === null) return dataIntent(use);
+    const keys = allKeys.slice(0, KEYS_MAX);
     if (purpose === "acquire") this.#noteAcquireScript(sha);
     const tracked = keys.filter(isTracked);
     const changes = data.filter(({ isWrite, name }) => isWrite && name !== PURGE);
     if (changes.length === 0) {
+      if (purpose === "inspect" && tracked.length === 0) return dataIntent(null);
       const isRefused = this.#acquireScripts.has(sha);
-      const owners = isRefused ? [] : script.args.slice(3 + Number(count));
       // A SET NX on a held key counts the refusal, and changes nothing.
       const refusal = isRefused ? tracked.slice(0, 1).map((key) => ["set", key, "", "nx"]) : [];
       const writes = [...data.filter(({ isWrite }) => isWrite).map(({ args }) => args), ...refusal];
-      const signs = tracked.length > 0 ? SIGN.tracked : 0;
-      return { keys, signs, library, use, replay: { keys, owners, writes } };
+      const counts = isRefused && tracked.length === 0 ? { refused: 1 } : {};
+      const findings = keys.map((key) => ({ key, seen: 0, library, counts }));
+      return { findings, use, replay: { keys, owners: isRefused ? [] : args, writes } };
     }
 
-    const claims = new Map<string, number>();
-    for (const key of keys.filter((each) => !tracked.includes(each))) {
+    const findings: Finding[] = [];
+    const taken: string[] = [];
+    for (const key of keys) {
       const onKey = data.filter((call) => call.keys.includes(key));
-      const sign = signOf(onKey, script.args.length - 3 - Number(count));
-      if (sign === SIGN.conditional || (sign !== 0 && !isQueue)) claims.set(key, sign);
+      const isKnown = tracked.includes(key);
+      let seen = isKnown ? checkSign(onKey, args.length) : signOf(onKey, args.length);
+      if (isQueue && seen !== SEEN.conditional) seen = 0;
+      const counted = onKey.reduce((all, call) => all | countSign(call), 0);
+      // A semaphore that only counts has no holds that the replay could follow.
+      const isTested = keys.length === 1 && onKey[0]?.isWrite === false;
+      if (purpose === "configure" || (counted !== 0 && (library !== null || isTested))) {
+        const outcome = counted === SEEN.decremented ? { grants: 1 } : { released: 1 };
+        const counts = purpose === "configure" ? {} : outcome;
+        findings.push({ key, seen: counted | (isTested ? SEEN.tested : 0), library, counts });
+        continue;
+      }
+      if (!isKnown && library !== null && purpose === "acquire") seen ||= SEEN.tested;
+      if (!isKnown && (seen === SEEN.conditional || seen === SEEN.tested)) taken.push(key);
+      if (isKnown || seen !== 0 || library !== null)
+        findings.push({ key, seen: seen | counted, library });
     }
-    const taken = [...claims].filter(([, sign]) => sign !== SIGN.earlier).map(([key]) => key);
     if (taken.length > 0) this.#noteAcquireScript(sha);
     const isReplayed = (key = ""): boolean => tracked.includes(key) || taken.includes(key);
     const writes = calls
-      .filter(({ isWrite, keys: [key = ""] }) => isWrite && (isReplayed(key) || isLockHelper(key)))
+      .filter(({ isWrite, keys: [key] }) => isWrite && (isReplayed(key) || isHelper(key)))
       .map((call) => (taken.includes(call.keys[0] ?? "") ? asConditional(call) : call.args));
-    let signs = [...claims.values()].reduce((all, sign) => all | sign, 0);
-    if (tracked.length > 0) signs |= SIGN.tracked;
-    if (changes.some((call) => call.use === "counters" && isReplayed(call.keys[0])))
-      signs |= SIGN.counter;
     // Redis has changed the lock, so the request was not late, whatever the replay finds.
     const replay =
       tracked.length + taken.length > 0 ? { keys: script.keys, owners: [], writes } : null;
-    const locks = [...tracked, ...claims.keys()];
-    // A counter beside a lock is its fencing token.
-    const hasOtherWrites =
-      library === null &&
-      changes.some((call) => call.use !== "counters" && !locks.includes(call.keys[0] ?? ""));
-    return { keys: locks, signs, library, use, hasOtherWrites, replay };
+    const others = changes.filter((call) => !findings.some(({ key }) => key === call.keys[0]));
+    const counters = others.filter((call) => call.use === "counters");
+    if (taken.length > 0) {
+      for (const key of counters.flatMap((call) => call.keys))
+        findings.push({ key, seen: SEEN.incremented, library: null, counts: { tokens: 1 } });
+    }
+    const hasOtherWrites = library === null && others.length > counters.length;
+    return { findings, use, hasOtherWrites, replay };
   }
 
   #noteAcquireScript(sha: string): void {
@@ -133,23 +169,29 @@ export class ScriptIntents {
 }
 
 export function dataIntent(use: Use | null): Intent {
-  return { keys: [], signs: 0, library: null, use, replay: null };
+  return { findings: [], use, replay: null };
 }
 
-/** Judges the calls that a script with `count` arguments has made on a key that is not in the replay. */
+/** Describes the calls that a script with `count` arguments has made on a key that is not in the replay. */
 function signOf(calls: readonly Call[], count: number): number {
-  if (calls.some(isConditional)) return SIGN.conditional;
+  if (calls.some(isConditional)) return SEEN.conditional;
   if (calls.find(({ name }) => name !== PURGE)?.isWrite !== false) return 0;
-  const hasLease = calls.some(
-    (call) => EXPIRES.has(call.name) || call.name.endsWith("setex") || hasOption(call, /^[ep]x/i),
-  );
-  if (hasLease && calls.some(addsOwner)) return SIGN.tested;
+  return calls.some(hasLease) && calls.some(addsOwner) ? SEEN.tested : checkSign(calls, count);
+}
+
+function checkSign(calls: readonly Call[], count: number): number {
   const checksOwner = count > 0 && calls.some(({ name }) => OWNER_CHECKS.has(name));
   // A cache may also read a key and extend it, but passes only the TTL.
-  const changesHold = calls.some(
-    ({ name }) => DELETES.has(name) || (count > 1 && EXPIRES.has(name)),
-  );
-  return checksOwner && changesHold ? SIGN.earlier : 0;
+  const isChanged = calls.some(({ name }) => DELETES.has(name) || (count > 1 && EXPIRES.has(name)));
+  return checksOwner && isChanged && !calls.some(addsOwner) ? SEEN.ownerChecked : 0;
+}
+
+function countSign(call: Call): number {
+  return signOfChange(countChange(call));
+}
+
+export function signOfChange(change: number): number {
+  return change > 0 ? SEEN.incremented : change < 0 ? SEEN.decremented : 0;
 }
 
 function isOwner(value: string | undefined): boolean {
@@ -157,7 +199,12 @@ function isOwner(value: string | undefined): boolean {
 }
 
 function hasOption({ name, args }: Call, option: RegExp): boolean {
-  return name === "set" && args.some((arg, index) => index > 2 && option.test(arg));
+  const first = name === "set" ? 3 : name === "delex" ? 2 : Infinity;
+  return args.some((arg, index) => index >= first && option.test(arg));
+}
+
+function hasLease(call: Call): boolean {
+  return EXPIRES.has(call.name) || call.name.endsWith("setex") || hasOption(call, /^[ep]x/i);
 }
 
 function isConditional(call: Call): boolean {
@@ -177,7 +224,7 @@ function addsOwner({ name, args }: Call): boolean {
   return (name === "hset" || name === "hincrby") && args.length === 4 && args[3] === "1";
 }
 
-/** The script has tested the key, so its SET is an acquisition. Without the script's text, only NX tells the machine. */
+/** The client has tested the key, so its SET is an acquisition. Without that test, only NX tells the machine. */
 function asConditional(call: Call): readonly string[] {
   const { name, args } = call;
   const [, key = "", time = "", value = ""] = args;

@@ -11,6 +11,7 @@ import { evalOperation } from "../../machine/operation.ts";
 import type { ScriptEngine } from "../../machine/script/port.ts";
 import { HASHES } from "../../server/hashes.ts";
 import { LockCollector } from "../../statistics/collector.ts";
+import { ExpiredHolds } from "../../statistics/expired-holds.ts";
 import { patternHash } from "../../statistics/name-pattern.ts";
 import type { PatternRow } from "../../statistics/pattern-row.ts";
 import { LogClock } from "./log-clock.ts";
@@ -44,6 +45,7 @@ export class Replay {
   });
   /** Maps Redis's database numbers to those of the machine. */
   readonly #databases = new Map<number, number>();
+  readonly #expired = new ExpiredHolds();
   readonly #clock = new LogClock();
   #wallMs: WallMillis = 0;
   #writes: RecordedScript["writes"] = [];
@@ -98,6 +100,20 @@ export class Replay {
     return db !== undefined && this.#machine.read({ kind: "exists", db, keys: [key] }, time) === 1;
   }
 
+  /** Runs GET or HGET. */
+  valueOf(redisDb: number, ...command: readonly string[]): string | null {
+    const db = this.#databases.get(redisDb);
+    const parsed = db === undefined ? null : machineCommands.parse(command, db, FEATURE_LEVEL);
+    if (parsed?.kind !== "operation") return null;
+    const value = this.#machine.read(parsed.operation, { nowMs: this.nowMs, wallMs: this.#wallMs });
+    return typeof value === "string" ? value : null;
+  }
+
+  /** True, but only once, if a hold of this client has recently expired. */
+  takeExpired(redisDb: number, key: string, client: string): boolean {
+    return this.#expired.take(this.#databases.get(redisDb) ?? DATABASES, key, client);
+  }
+
   /** Adds a database. Requests to any other are ignored. */
   open(redisDb: number): void {
     if (this.#databases.has(redisDb)) return;
@@ -147,6 +163,11 @@ export class Replay {
       origins: NO_ORIGINS,
     };
     machine.apply(entry, machine.appliedIndex + 1);
+    const { samples } = this.#collector;
+    for (let index = 0; index < samples.length; index += 1) {
+      const sample = samples.at(index);
+      if (sample.kind === "expired") this.#expired.add(sample.db, sample.key, sample.client);
+    }
     this.#collector.collect();
   }
 

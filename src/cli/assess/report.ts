@@ -2,19 +2,21 @@
 import { groupBy } from "../../base/collections/group-by.ts";
 import type { Millis } from "../../base/ids.ts";
 import { fromBytes } from "../../config/values.ts";
-import { APP_LIMITS, SUGGESTED_AGENT_PORT } from "../commands/app.ts";
-import type { Assessment } from "./assessment.ts";
+import { Assessment } from "./assessment.ts";
 import type { Use } from "./call.ts";
 import type { Client } from "./clients.ts";
 import { clientsOf } from "./clients.ts";
 import type { LockPattern } from "./lock-patterns.ts";
 import { lockPatterns } from "./lock-patterns.ts";
+import type { ImportReport, Source, TenantReport } from "./next-steps.ts";
+import { importsOf, tenantFor } from "./next-steps.ts";
 
 export interface PatternReport {
   readonly db: number;
   /** Null for all patterns that have no row of their own. */
   readonly pattern: string | null;
   readonly libraries: readonly string[];
+  /** The names of its clients. They exclude each other only in the same tenant. */
   readonly clients: readonly string[];
   readonly grants: number;
   readonly grantsPerSecond: number;
@@ -35,7 +37,9 @@ export interface ClientReport {
   /** Those of the first few connections. */
   readonly addresses: readonly string[];
   readonly connections: number;
-  readonly kind: "locks-only" | "mixed" | "no-locks";
+  /** `unsure` is for a client that has no certain lock, but an unsure pattern. */
+  readonly kind: "locks-only" | "mixed" | "unsure" | "no-locks";
+  /** Including the unsure ones. */
   readonly patterns: readonly (string | null)[];
   /** The commands that serve no lock, by purpose. */
   readonly uses: Partial<Record<Use, readonly string[]>>;
@@ -46,57 +50,75 @@ export interface Report {
   readonly durationMs: Millis;
   readonly commands: number;
   readonly patterns: readonly PatternReport[];
+  /** The patterns that may or may not be locks. */
+  readonly unsure: readonly (PatternReport & { readonly reason: string })[];
   readonly clients: readonly ClientReport[];
   readonly missingCommands: readonly { readonly name: string; readonly calls: number }[];
   /** Null if there are no locks. */
-  readonly tenant: {
-    readonly locks: number;
-    readonly bytes: number;
-    readonly commands: readonly string[];
-  } | null;
+  readonly tenant: TenantReport | null;
+  /** One for each database with locks. */
+  readonly imports: readonly ImportReport[];
   /** What the report does not cover. */
   readonly caveats: readonly string[];
 }
 
 const ADDRESSES_MAX = 10;
-/** A tenant's limits are this many times the estimated need, for busier hours and for growth. */
-const MARGIN = 4;
 /** Shorter logs count as this long, so that a few lines do not give a huge rate. */
 const DURATION_MS_MIN = 1_000;
 
 const ALWAYS = [
   "Locks and clients that were idle during this time are missing, such as those of a nightly job.",
   "MONITOR shows no replies, so an attempt on a lock that was taken before the start may count as a grant.",
-  "A hold is known to have outlived its lease only if its owner then tried to release or renew it.",
+  "A hold is known to have outlived its lease only if its owner then tried to check, release or renew it.",
 ];
+
+const UNKNOWN_SOURCE: Source = { url: "redis://HOST:6379", options: [] };
+
+/** Assesses the saved output of MONITOR. */
+export function assessLog(bytes: Buffer): Report {
+  const assessment = new Assessment();
+  assessment.log.write(bytes);
+  assessment.log.end();
+  return reportOf(assessment, null, []);
+}
 
 /** Call this after the log has ended. `watchedMs` is null for a saved log. */
 export function reportOf(
   assessment: Assessment,
   watchedMs: Millis | null,
   caveats: readonly string[],
+  source = UNKNOWN_SOURCE,
 ): Report {
   const { replay, log, missing, connections } = assessment;
   const durationMs = Math.round(watchedMs ?? replay.nowMs);
   const seconds = Math.max(durationMs, DURATION_MS_MIN) / 1_000;
-  const locks = lockPatterns(replay, connections.touches);
+  const locks = lockPatterns(replay, connections.touches).sort(
+    ({ tally: one }, { tally: other }) => other.late - one.late || other.grants - one.grants,
+  );
   const clients = clientsOf(connections, locks);
-  const patterns = locks
-    .map((lock) => patternReport(lock, clients, seconds))
-    .sort((one, other) => other.late - one.late || other.grants - one.grants);
+  const hasOtherData = clients.some(({ uses }) => uses.size > 0);
+  const imports = importsOf(locks, source, hasOtherData);
   return {
     durationMs,
     commands: log.commands,
-    patterns,
+    patterns: locks.filter(isSure).map((lock) => patternReport(lock, clients, seconds)),
+    unsure: locks
+      .filter((lock) => !isSure(lock))
+      .map((lock) => ({ ...patternReport(lock, clients, seconds), reason: lock.judgement.reason })),
     clients: clients
       .map(clientReport)
       .sort((one, other) => one.name.localeCompare(other.name, "en")),
     missingCommands: [...missing]
       .map(([name, calls]) => ({ name: commandText(name), calls }))
       .sort((one, other) => other.calls - one.calls),
-    tenant: patterns.length === 0 ? null : tenantFor(patterns, replay.peak),
+    tenant: imports.length === 0 ? null : tenantFor(locks, imports, replay.peak, seconds),
+    imports,
     caveats: [...caveats, ...caveatsOf(assessment, clients), ...ALWAYS],
   };
+}
+
+function isSure({ judgement }: LockPattern): boolean {
+  return judgement.verdict === "lock";
 }
 
 /** Decodes a byte string. Bytes that are not UTF-8, or that a terminal could interpret, appear as `\xNN`. */
@@ -152,7 +174,7 @@ function clientReport(client: Client): ClientReport {
     driver: printable(connections[0]?.label.driver ?? "") || null,
     addresses: connections.slice(0, ADDRESSES_MAX).map(({ address }) => printable(address)),
     connections: connections.reduce((sum, { count }) => sum + count, 0),
-    kind: locks.size === 0 ? "no-locks" : uses.size === 0 ? "locks-only" : "mixed",
+    kind: kindOf(client),
     patterns: [...locks].map(patternText).sort(),
     uses: Object.fromEntries(
       byUse.map(([use, commands]) => [use, commands.map(([name]) => commandText(name)).sort()]),
@@ -161,32 +183,9 @@ function clientReport(client: Client): ClientReport {
   };
 }
 
-/** Keys that are left to expire accumulate for a whole lease, which may be far longer than the log. */
-function tenantFor(
-  patterns: readonly PatternReport[],
-  peak: { keys: number; bytes: number },
-): Report["tenant"] {
-  const accumulated = patterns.reduce(
-    (sum, { grants, released, grantsPerSecond, leaseMs }) =>
-      2 * released >= grants ? sum : sum + (grantsPerSecond * (leaseMs ?? 0)) / 1_000,
-    0,
-  );
-  const keys = MARGIN * Math.max(peak.keys, accumulated);
-  const usual = (name: string): number =>
-    Number(new RegExp(`${name} (\\d+)`).exec(APP_LIMITS)?.[1]);
-  const limit = (name: string, need: number): number =>
-    Math.max(1, Math.ceil(need / usual(name))) * usual(name);
-  const locks = limit("LOCKS", keys);
-  const bytes = limit("BYTES", (keys * peak.bytes) / Math.max(1, peak.keys));
-  const isUsual = locks === usual("LOCKS") && bytes === usual("BYTES");
-  return {
-    locks,
-    bytes,
-    commands: [
-      `paxlock app create NAME --agent-port ${SUGGESTED_AGENT_PORT}`,
-      ...(isUsual ? [] : [`paxlock call TENANT SET NAME LOCKS ${locks} BYTES ${bytes}`]),
-    ],
-  };
+function kindOf({ locks, uses }: Client): ClientReport["kind"] {
+  if (![...locks].some(isSure)) return locks.size === 0 ? "no-locks" : "unsure";
+  return uses.size === 0 ? "locks-only" : "mixed";
 }
 
 function caveatsOf(assessment: Assessment, clients: readonly Client[]): string[] {

@@ -1,8 +1,33 @@
 /** The commands that were sent for each name pattern. A connection stores only one bit for each that it has sent. */
+import { SEEN } from "../../machine/script/libraries/judgement.ts";
 import { patternHash } from "../../statistics/name-pattern.ts";
 import type { PatternRow } from "../../statistics/pattern-row.ts";
 import type { Use } from "./call.ts";
 import type { Replay } from "./replay.ts";
+
+const COUNTS = [
+  // Outcomes that the replay does not see.
+  ...(["grants", "refused", "released", "late"] as const),
+  // A GET of a held key, a holder's GET before its release or renewal, and a holder's GET after its lease.
+  ...(["reads", "checks", "lateReads"] as const),
+  // The keys that a connection has taken right after its GET had missed them.
+  "fills",
+  // The increments by scripts that have also taken another key.
+  "tokens",
+] as const;
+
+export type Counts = Record<(typeof COUNTS)[number], number>;
+
+const NO_COUNTS = Object.fromEntries(COUNTS.map((name) => [name, 0])) as Counts;
+
+/** The evidence that one request gives about one key. */
+export interface Finding {
+  readonly key: string;
+  /** Bits of `SEEN`. */
+  readonly seen: number;
+  readonly library: string | null;
+  readonly counts?: Partial<Counts>;
+}
 
 /** The requests with one command on the keys of one pattern, which may or may not be a lock. */
 export interface Touch {
@@ -12,12 +37,15 @@ export interface Touch {
   readonly command: string;
   /** What the command serves if the pattern is no lock. */
   readonly use: Use;
-  signs: number;
+  seen: number;
   library: string | null;
+  readonly counts: Counts;
+  requests: number;
 }
 
 /** The table is compacted whenever it has grown by this many touches. */
 const GROWTH_MAX = 4_096;
+const ROWLESS_MAX = 1_024;
 /** A pattern depends only on the beginning of a name, and on whether more follows. */
 const EXAMPLE_BYTES_MAX = 300;
 
@@ -31,39 +59,47 @@ export class Touches {
   }
 
   /** Returns the position in {@link all}. */
-  add(touch: Touch): number {
-    const id = idOf(touch);
+  add(source: Pick<Touch, "db" | "command" | "use">, finding: Finding, requests = 1): number {
+    const { db, command, use } = source;
+    const id = `${patternHash(finding.key)} ${db} ${command}`;
     const index = this.#indexes.get(id) ?? this.all.length;
-    const known = this.all[index];
-    if (known !== undefined) absorb(known, touch);
-    else {
+    if (index === this.all.length) {
       this.#indexes.set(id, index);
       // A slice would keep the whole key alive.
-      const key = Buffer.from(touch.key, "latin1").toString("latin1", 0, EXAMPLE_BYTES_MAX);
-      this.all.push({ ...touch, key });
+      const key = Buffer.from(finding.key, "latin1").toString("latin1", 0, EXAMPLE_BYTES_MAX);
+      const evidence = { seen: 0, library: null, counts: noCounts(), requests: 0 };
+      this.all.push({ db, key, command, use, ...evidence });
     }
+    absorb(this.all[index] as Touch, finding, requests);
     return index;
   }
 
   /**
-   * Keeps one touch per row of the statistics and command. Returns the new position for each old one, or the touch
-   * itself if it is data, because it has neither a row nor a sign of a lock.
+   * Keeps one touch per row of the statistics and command, and the busiest of those without a row. Returns the new
+   * position for each old one, or the touch itself if it is dropped as data.
    */
   compact(replay: Replay): (number | Touch)[] {
-    const before = this.all;
+    const before = this.all.map((touch) => ({ touch, row: replay.rowOf(touch.db, touch.key) }));
+    const spared = new Set(
+      before
+        .flatMap(({ touch, row }) => (row === null ? touch : []))
+        .sort((one, other) => +mayLock(other) - +mayLock(one) || other.requests - one.requests)
+        .slice(0, ROWLESS_MAX),
+    );
     const kept = new Map<PatternRow | null, Map<string, number>>();
     this.all = [];
     this.#indexes = new Map();
-    const moves = before.map((touch) => {
-      const { db, key, signs, library, command } = touch;
-      const row = replay.rowOf(db, key);
-      if (row === null && signs === 0 && library === null) return touch;
+    const moves = before.map(({ touch, row }) => {
+      const { db, seen, command, requests } = touch;
+      if (spared.has(touch)) return this.add(touch, touch, requests);
+      if (row === null && !mayLock(touch)) return touch;
       const ofRow = kept.get(row) ?? new Map<string, number>();
       kept.set(row, ofRow);
-      const kind = row === null ? `${command} ${db} ${signs}` : command;
-      const index = ofRow.get(kind) ?? this.add(touch);
+      const kind = row === null ? `${command} ${db} ${seen}` : command;
+      const same = ofRow.get(kind);
+      if (same !== undefined) absorb(this.all[same] as Touch, touch, requests);
+      const index = same ?? this.add(touch, touch, requests);
       ofRow.set(kind, index);
-      absorb(this.all[index] as Touch, touch);
       return index;
     });
     this.#lengthMax = this.all.length + GROWTH_MAX;
@@ -99,11 +135,21 @@ export class TouchSet {
   }
 }
 
-function idOf({ db, key, command }: Touch): string {
-  return `${patternHash(key)} ${db} ${command}`;
+export function mayLock({ seen, library }: Pick<Finding, "seen" | "library">): boolean {
+  return (seen & ~SEEN.written) !== 0 || library !== null;
 }
 
-function absorb(touch: Touch, other: Touch): void {
-  touch.signs |= other.signs;
-  touch.library ??= other.library;
+export function noCounts(): Counts {
+  return { ...NO_COUNTS };
+}
+
+export function addCounts(sum: Counts, counts: Partial<Counts>): void {
+  for (const name of COUNTS) sum[name] += counts[name] ?? 0;
+}
+
+function absorb(touch: Touch, { seen, library, counts }: Finding, requests: number): void {
+  touch.seen |= seen;
+  touch.library ??= library;
+  touch.requests += requests;
+  if (counts !== undefined) addCounts(touch.counts, counts);
 }

@@ -54,7 +54,7 @@ suite(
           { ...(await command.end("SIGINT")), stdout: command.stdout, stderr: command.stderr },
           0,
         );
-        const { patterns, clients } = JSON.parse(command.stdout) as Report;
+        const { patterns, clients, imports } = JSON.parse(command.stdout) as Report;
         assert.equal(
           patterns.map(({ pattern, released }) => [pattern, released]),
           [["job:*", 1]],
@@ -62,6 +62,10 @@ suite(
         assert.equal(
           clients.map(({ name, kind }) => [name, kind]),
           [["shop", "mixed"]],
+        );
+        assert.match(
+          imports[0]?.command ?? "",
+          `redis://audit@127.0.0.1:${server.port}/0' --source-password-file FILE`,
         );
         assert.equal(await redis.call("ACL", "LOG"), []);
       });
@@ -151,7 +155,7 @@ suite(
           "assess",
           `redis://127.0.0.1:${(server.address() as AddressInfo).port}`,
         ]);
-        expectExit(result, 1, "fell over 2 seconds behind", "Locks:");
+        expectExit(result, 1, "fell over 2 seconds behind", "job: ");
       } finally {
         server.close();
       }
@@ -166,7 +170,7 @@ suite(
         writeFileSync(join(cwd, "cut"), log + log.slice(3, -6));
         const run = (...args: string[]) => runPaxlock(["assess", ...args], { cwd });
         const fromFile = await run("good");
-        expectExit(fromFile, 0, "job: never released");
+        expectExit(fromFile, 0, "job: they are taken only while free");
         const { command, args, ...rest } = paxlockCommand(["assess", "-"], {}, cwd);
         const piped = new ManagedProcess({
           ...rest,

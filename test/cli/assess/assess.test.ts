@@ -1,14 +1,14 @@
 /** What `paxlock assess` concludes from recorded and generated MONITOR logs. */
-import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import * as assert from "uvu/assert";
 import { Assessment } from "../../../src/cli/assess/assessment.ts";
 import { LagMeter } from "../../../src/cli/assess/lag.ts";
-import { identify } from "../../../src/cli/assess/libraries.ts";
 import { reportText } from "../../../src/cli/assess/report-text.ts";
 import type { Report } from "../../../src/cli/assess/report.ts";
 import { reportOf } from "../../../src/cli/assess/report.ts";
-import { clientScripts } from "../../machine/script/client-scripts.ts";
+import { selects } from "../../../src/cli/import/selection.ts";
+import { toBytes } from "../../../src/config/values.ts";
+import { splitPatterns } from "../../../src/machine/keyspace/pattern-list.ts";
 import { printed } from "../../sdk/printed.ts";
 import { suite } from "../../support/suite.ts";
 import { assertTraffic } from "./expected-traffic.ts";
@@ -42,8 +42,24 @@ function release(ms: number, from: string, key: string, owner = "me", isHeld = t
   );
 }
 
-function locks({ patterns }: Report): string[] {
-  return patterns.map(({ pattern, grants, late }) => `${pattern} ${grants} ${late}`);
+/** Takes and releases a lock. */
+function hold(ms: number, from: string, key: string): string {
+  return take(ms, from, key) + line(ms, from, `DEL ${key}`);
+}
+
+/** Several commands of one connection, separated by commas. */
+function steps(ms: number, from: string, commands: string): string {
+  return commands
+    .split(", ")
+    .map((command) => line(ms, from, command))
+    .join("");
+}
+
+/** An unsure pattern has a question mark. */
+function locks({ patterns, unsure }: Report): string[] {
+  return [...patterns, ...unsure].map(
+    (row) => `${row.pattern}${"reason" in row ? "?" : ""} ${row.grants} ${row.late}`,
+  );
 }
 
 function kinds({ clients }: Report): string[] {
@@ -87,12 +103,12 @@ suite("migration/assess", (test) => {
   test("other lines are counted and not quoted", () => {
     const report = assessed([
       "OK\n",
-      take(0, A, "job"),
+      hold(0, A, "job"),
       "s3cret\n",
       '1.000000 [0 a:1] "SET" "s3cret\n',
     ]);
     assert.equal(locks(report), ["job 1 0"]);
-    assert.match(reportText(report), "skipped: 2, from line 3 on");
+    assert.match(reportText(report), "skipped: 2, from line 4 on");
     assert.not.match(reportText(report), "s3cret");
   });
 
@@ -104,7 +120,7 @@ suite("migration/assess", (test) => {
       line(1_600, A, `${SCRIPT} noscript me`),
       release(1_700, B, "late", "you"),
     ]);
-    assert.equal(locks(report), ["late 2 1", "crashed 1 0", "noscript 1 0"]);
+    assert.equal(locks(report), ["late 2 1", "crashed? 1 0", "noscript? 1 0"]);
   });
 
   test("Redisson's isHeldByCurrentThread after the lease is an overrun, and a refused attempt is none", () => {
@@ -195,6 +211,94 @@ suite("migration/assess", (test) => {
     assert.equal([locks(report), kinds(report)], [["job 1 1"], ["10.0.0.1 locks-only 1"]]);
   });
 
+  test("a holder that compares with GET has outlived its lease if it reads after it, and a rival has not", () => {
+    for (const [watch, remove] of [
+      ["", "DEL"],
+      ["WATCH job, ", "MULTI, DEL"],
+    ]) {
+      const check = `${watch}GET job`;
+      const log = (...between: string[]): Report =>
+        assessed([
+          take(0, A, "job"),
+          ...between,
+          take(1_600, B, "job", "you") + steps(1_700, B, `${check}, ${remove} job, EXEC`),
+        ]);
+      assert.equal(locks(log(steps(1_500, A, `${check}, ${check}, UNWATCH`))), ["job 2 1"]);
+      assert.equal(locks(log(steps(1_500, A, `${check}, ${remove} job, EXEC`))), ["job 2 1"]);
+      assert.equal(locks(log(steps(1_500, B, `${check}, UNWATCH`))), ["job 2 0"]);
+      assert.equal(locks(log(line(9, B, "DEL job"), steps(1_500, A, check))), ["job 2 0"]);
+    }
+  });
+
+  test("a key that is taken with WATCH is a lock, a count above 1 is unsure, and an optimistic update is neither", () => {
+    const change = (key: string, command: string): string =>
+      steps(0, A, `WATCH ${key}, GET ${key}, MULTI, ${command}, EXEC`);
+    const report = assessed([
+      change("job", "SET job me PX 900") + change("job", "DEL job"),
+      take(0, A, "slots", "0"),
+      take(0, A, "mutex", "1") + change("mutex", "SET mutex 0 PX 900"),
+      ...[1, 2, 1].map((count) => change("slots", `SET slots ${count} PX 900`)),
+      ...["a", "b", "c"].map((text) => change("cart", `SET cart ${text} PX 900`)),
+    ]);
+    assert.equal(
+      locks(report).map((text) => text.split(" ")[0]),
+      ["job", "mutex", "slots?"],
+    );
+  });
+
+  test("a cache that is filled with SET NX is never a certain lock, and a one-time code is none", () => {
+    const report = assessed([
+      steps(0, A, "GET page, SET page a NX EX 9, GET page"),
+      steps(0, B, "SET page b NX EX 9, GET page, DEL page"),
+      steps(0, A, "SET code 1 NX EX 9, SET code 2 NX EX 9, GETDEL code"),
+      line(0, A, "SETEX pin 9 1") + release(0, A, "pin", "1"),
+    ]);
+    assert.equal(locks(report), ["page? 1 0"]);
+    assert.match(reportText(report), /page: .*cache.*move only if.*--unsure page /s);
+  });
+
+  test("Redisson's semaphore and a read lock that is still held are locks, and its map is none", () => {
+    const reader = "45983120-c9bf-4135-8767-51679485dce8:1";
+    const two = SCRIPT.replace(/1$/, "2");
+    const lease = `{doc}:${reader}:rwlock_timeout`;
+    const report = assessed([
+      line(0, A, `${SCRIPT} exports 1`, "get exports", "decrby exports 1"),
+      line(1, A, `${two} exports redisson_sc:{exports} 1`, "incrby exports 1"),
+      line(
+        2,
+        A,
+        `${two} doc ${lease} 900 ${reader}`,
+        ...["hget doc mode", "hset doc mode read", `hset doc ${reader} 1`],
+        ...[`set ${lease}:1 1`, `pexpire ${lease}:1 900`, "pexpire doc 900"],
+      ),
+      line(3, B, `${two} map redisson__timeout__set:{map} a`, "hget map a", "hdel map a"),
+    ]);
+    assert.equal(report.imports[0]?.match, ["doc", "exports"]);
+    assert.equal(kinds(report), ["10.0.0.1 locks-only 1", "10.0.0.2 no-locks 1"]);
+  });
+
+  test("the report names shared locks, and its import selects every lock, whatever its name", () => {
+    const keys = [
+      "a,b:1",
+      "c;d",
+      "-e",
+      "f{",
+      "g}",
+      "h*[i]",
+      "caf\xc3\xa9",
+      "j\xff",
+      "k\x07",
+      "l'm",
+    ];
+    const report = assessed([...keys.map((key) => hold(0, A, key)), hold(0, B, "a,b:2")]);
+    assert.match(reportText(report), "same tenant:\n  a,b:*: 10.0.0.1, 10.0.0.2\n\n");
+    const patterns = splitPatterns(toBytes(report.imports[0]?.match.join() ?? ""));
+    assert.equal(
+      [patterns.length, keys.filter((key) => !selects(patterns, key)), selects(patterns, "hxi")],
+      [keys.length, [], false],
+    );
+  });
+
   test("names without numbers are folded, and keep their clients", () => {
     const words = [..."ghijklmnopqrstuvwxyz"].flatMap((letter) => [`${letter}ann`, `${letter}bob`]);
     const keys = words.flatMap((word) => [`mail:${word}@example.com`, `post:${word}`]);
@@ -208,7 +312,7 @@ suite("migration/assess", (test) => {
   test("databases stay apart, whatever their numbers, and FLUSHDB empties one", () => {
     const [one, other] = ["3 10.0.0.1:1000", "200 10.0.0.1:1001"];
     const round = (ms: number): string => take(ms, one, "job") + take(ms, other, "job");
-    const { patterns } = assessed([round(0), line(1, one, "FLUSHDB"), round(2)]);
+    const { unsure: patterns } = assessed([round(0), line(1, one, "FLUSHDB"), round(2)]);
     assert.equal(
       patterns.map(({ db, grants, refused }) => [db, grants, refused]),
       [
@@ -221,7 +325,7 @@ suite("migration/assess", (test) => {
   test("a pool is mixed if one connection caches, and names tell the programs of a host apart", () => {
     const from = (port: number): string => `0 [2001:db8::1]:${port}`;
     const report = assessed([
-      take(0, from(1), "job:1") + take(0, from(2), "job:2") + line(0, from(2), "GET job:2:result"),
+      hold(0, from(1), "job:1") + take(0, from(2), "job:2") + line(0, from(2), "GET job:2:result"),
       line(0, from(3), "HELLO 3 AUTH setname s3cret SETNAME cron") + take(0, from(3), "job:3"),
       line(0, from(4), "HELLO 3 AUTH setname s3cret") + line(0, from(4), "PING"),
       line(0, "0 unix:/run/redis.sock", "CLIENT SETNAME one") +
@@ -237,15 +341,16 @@ suite("migration/assess", (test) => {
 
   test("a script that writes data under a lock makes its client mixed, but a fencing counter does not", () => {
     const report = assessed([
-      take(0, A, "job:1") + line(1, A, `${SCRIPT} job:1 me`, "get job:1", "hset result a b"),
+      hold(0, A, "job:1") + line(1, A, `${SCRIPT} job:1 me`, "get job:1", "hset result a b"),
       line(2, B, `${SCRIPT} job:2 me`, "set job:2 me NX PX 900", "incr token"),
     ]);
     assert.equal(kinds(report), ["10.0.0.1 mixed 1", "10.0.0.2 locks-only 1"]);
+    assert.equal(report.imports[0]?.unsure, ["token"]);
   });
 
   test("commands that Paxlock lacks are named without their arguments, also in scripts", () => {
     const report = assessed([
-      take(0, A, "job") + line(0, A, "PFADD s3cret 1"),
+      hold(0, A, "job") + line(0, A, "PFADD s3cret 1"),
       line(0, B, `${SCRIPT} events`, "xadd events * a s3cret") +
         line(0, B, "XADD events * a s3cret"),
     ]);
@@ -264,7 +369,7 @@ suite("migration/assess", (test) => {
     ];
     const report = assessed([
       line(0, A, String.raw`CLIENT SETNAME \x1bc`),
-      ...keys.map((key) => take(0, A, key)),
+      ...keys.map((key) => hold(0, A, key)),
     ]);
     assert.equal(
       report.patterns.map(({ pattern }) => pattern),
@@ -313,22 +418,12 @@ suite("migration/assess", (test) => {
     const log = (leaseMs: number): string[] =>
       Array.from({ length: 101 }, (_, id) => take(100 * id, A, `once:${id}`, "1", leaseMs));
     assert.equal(assessed(log(1_000)).tenant?.commands, [
-      "paxlock app create NAME --agent-port 6300",
+      "paxlock app create locks --agent-port 6300",
     ]);
     assert.match(
       assessed(log(86_400_000)).tenant?.commands[1] ?? "",
-      /TENANT SET NAME LOCKS 3500000 BYTES \d{9,10}$/,
+      /TENANT SET locks LOCKS 3500000 BYTES \d{9,10}$/,
     );
-  });
-
-  test("the libraries' scripts are recognised by their SHA-1 alone", () => {
-    for (const { client, body } of clientScripts) {
-      const name = /^(redlock(?= [45])|redis-py|redis-semaphore|redsync(?! touch$))/.exec(
-        client,
-      )?.[1];
-      const sha = createHash("sha1").update(body).digest("hex");
-      if (name !== undefined) assert.is(identify(sha, null, []).library, name, client);
-    }
   });
 
   test("the reader is behind if a delay lasts, but not after a pause or with drifting clocks", () => {

@@ -1,0 +1,145 @@
+/**
+ * Follows the clients that check a lock themselves, with WATCH or GET, and not in a script. The state machine sees no
+ * read, and a holder that finds another owner sends nothing more, so only its GET shows that it has outlived its lease.
+ */
+import { SEEN } from "../../machine/script/libraries/judgement.ts";
+import type { Call } from "./call.ts";
+import { callOf } from "./call.ts";
+import type { Intent } from "./intent.ts";
+import { changesHold, commandIntent, signOfChange } from "./intent.ts";
+import type { Replay } from "./replay.ts";
+import type { Finding } from "./touches.ts";
+
+/** The last step of one connection on one key. */
+interface Step {
+  /** How the connection has taken the key, or 0 if it has only watched it. */
+  takenBy: number;
+  /** `late` and `surely-late` are reads after the lease. */
+  state: "taken" | "read" | "late" | "surely-late";
+}
+
+/** The limit of each of two generations. */
+const ENTRIES_MAX = 20_000;
+const KEY_BYTES_MAX = 300;
+const WATCHED_KEYS_MAX = 8;
+
+const ENDS_WATCH = new Set(["exec", "discard", "unwatch", "reset"]);
+const INTEGER = /^-?\d{1,9}$/;
+
+/** Forgets the older half of its entries when it is full. */
+class Recent<Value> {
+  #newer = new Map<string, Value>();
+  #older = new Map<string, Value>();
+
+  get(id: string): Value | undefined {
+    return this.#newer.get(id) ?? this.#older.get(id);
+  }
+
+  set(id: string, value: Value): void {
+    if (this.#newer.size === ENTRIES_MAX) [this.#older, this.#newer] = [this.#newer, new Map()];
+    this.#newer.set(id, value);
+  }
+
+  delete(id: string): void {
+    this.#newer.delete(id);
+    this.#older.delete(id);
+  }
+}
+
+export class Checks {
+  readonly #replay: Replay;
+  /** The keys that each connection watches. */
+  readonly #watched = new Recent<readonly string[]>();
+  /** The key of each connection's last GET. */
+  readonly #lastRead = new Recent<string>();
+  readonly #steps = new Recent<Step>();
+
+  constructor(replay: Replay) {
+    this.#replay = replay;
+  }
+
+  /** Describes a plain command, with what the connection's earlier ones add. Call it before the command is replayed. */
+  intentOf(address: string, db: number, sent: Call): Intent {
+    const isWatched = this.#noteWatch(address, sent);
+    const [, key = "", value] = sent.args;
+    // Dramatiq's mutex is a count, which its holder resets.
+    const isReset =
+      isWatched &&
+      sent.name === "set" &&
+      value === "0" &&
+      this.#replay.valueOf(db, "get", key) === "1";
+    const call = isReset ? callOf(["del", key]) : sent;
+    const intent = commandIntent(call, (each) => this.#replay.has(db, each), isWatched);
+    const [first, ...rest] = intent.findings;
+    if (first === undefined || first.key.length > KEY_BYTES_MAX) return intent;
+    const { seen = 0, counts = {} } = this.#follow(address, db, call, first, isWatched);
+    return { ...intent, findings: [{ ...first, seen: first.seen | seen, counts }, ...rest] };
+  }
+
+  /** Returns true if the connection watches the command's first key. */
+  #noteWatch(address: string, { name, keys }: Call): boolean {
+    if (ENDS_WATCH.has(name)) this.#watched.delete(address);
+    const watched = this.#watched.get(address) ?? [];
+    if (name === "watch") {
+      const added = keys.filter(({ length }) => length <= KEY_BYTES_MAX);
+      this.#watched.set(address, [...watched, ...added].slice(-WATCHED_KEYS_MAX));
+    }
+    return watched.includes(keys[0] ?? "");
+  }
+
+  #follow(
+    address: string,
+    db: number,
+    call: Call,
+    { key, seen }: Finding,
+    isWatched: boolean,
+  ): Partial<Finding> {
+    const replay = this.#replay;
+    if (call.name === "hsetnx" || call.name === "hdel") {
+      const isHeld = replay.valueOf(db, "hget", key, call.args[2] ?? "") !== null;
+      if (call.name === "hdel") return { counts: { released: Number(isHeld) } };
+      return { counts: isHeld ? { refused: 1 } : { grants: 1 } };
+    }
+    const id = `${db} ${address} ${key}`;
+    const takenBy = seen & (SEEN.conditional | SEEN.tested);
+    if (takenBy !== 0) {
+      replay.takeExpired(db, key, address);
+      if (replay.has(db, key)) {
+        this.#steps.delete(id);
+        return {};
+      }
+      this.#steps.set(id, { takenBy, state: "taken" });
+      return { counts: { fills: Number(this.#lastRead.get(address) === key) } };
+    }
+    const step = this.#steps.get(id);
+    if (call.name === "get") {
+      if (!isWatched) this.#lastRead.set(address, key);
+      if (step?.state === "taken" && replay.takeExpired(db, key, address)) {
+        // For a lock that is also taken with WATCH, this may be the next attempt.
+        const isSure = isWatched && step.takenBy === SEEN.conditional;
+        step.state = isSure ? "surely-late" : "late";
+        return { counts: isSure ? { late: 1 } : { lateReads: 1 } };
+      }
+      if (!replay.has(db, key)) return {};
+      if (step?.state === "taken") step.state = "read";
+      return { counts: isWatched ? {} : { reads: 1 } };
+    }
+    if (!call.isWrite) return {};
+    if (!changesHold(call)) {
+      // A semaphore or a rate limiter may count with WATCH and SET.
+      const [before, after = ""] = [replay.valueOf(db, "get", key) ?? "", call.args[2]];
+      const isCount =
+        isWatched && call.name === "set" && INTEGER.test(before) && INTEGER.test(after);
+      return { seen: isCount ? signOfChange(Number(after) - Number(before)) : 0 };
+    }
+    if (step === undefined) return {};
+    const { state } = step;
+    step.state = "taken";
+    if (state === "taken") return {};
+    // The client has not compared the value, and the statistics judge its late DEL.
+    if (state !== "read") return { counts: state === "late" ? { lateReads: -1 } : { late: -1 } };
+    return isWatched
+      ? { seen: SEEN.ownerChecked, counts: { checks: 1 } }
+      : { counts: { checks: 1, reads: -1 } };
+  }
+}
