@@ -1,32 +1,6 @@
-/** Hand-written locks on the C library hiredis, which is taken from the source package of its Python wrapper. */
-import { access } from "node:fs/promises";
-import { fileURLToPath } from "node:url";
-import { installing, language, sumOf, type LibraryRun } from "./library.ts";
-
-const folder = fileURLToPath(new URL("c/", import.meta.url));
-const source = "hiredis-3.5.0";
-const parts = ["alloc", "async", "hiredis", "net", "read", "sds", "sockcompat"];
-
-async function install(cache: string): Promise<void> {
-  const library = `${cache}/${source}/vendor/hiredis`;
-  try {
-    await access(library);
-  } catch {
-    await installing({ command: "python3", args: ["-m", "venv", `${cache}/python`] });
-    const wanted = ["--no-deps", "--no-binary=:all:", `--requirement=${folder}/requirements.txt`];
-    await installing({
-      command: `${cache}/python/bin/pip`,
-      args: ["download", ...wanted, `--dest=${cache}`],
-    });
-    await installing({ command: "tar", args: ["-xzf", `${source}.tar.gz`], cwd: cache });
-  }
-  for (const program of ["walk", "contention"]) {
-    const own = [`${folder}/${program}.c`, `${folder}/client.c`];
-    const files = [...own, ...parts.map((part) => `${library}/${part}.c`)];
-    const args = ["-std=gnu11", "-Wall", "-Wextra", `-I${library}`, "-o", `${cache}/${program}`];
-    await installing({ command: "cc", args: [...args, ...files] });
-  }
-}
+/** Hand-written locks on the C library hiredis. */
+import { install } from "./c/install.ts";
+import { language, sumOf, type LibraryRun } from "./library.ts";
 
 const hiredis = { library: "hiredis", version: "1.5.0", mode: "one address" } as const;
 const passed = sumOf(/^passed: (\d+)$/gm);

@@ -11,6 +11,7 @@ func main() {
 	library := flag.String("library", "", "go-redis, redislock, redsync or rueidislock")
 	mode := flag.String("mode", "one address", "or Redlock, Sentinel, cluster")
 	folder := flag.String("contend", "", "workers take turns, and create a file in this folder, instead of a walk")
+	isWorker := flag.Bool("worker", false, "follow the orders on standard input, instead of a walk")
 	flag.Parse()
 	place := Place{mode: *mode}
 	for _, port := range flag.Args() {
@@ -18,6 +19,10 @@ func main() {
 	}
 	time.AfterFunc(5*time.Minute, func() { panic("it hangs") })
 	ctx := context.Background()
+	if *isWorker {
+		work(ctx, *library, place)
+		return
+	}
 	if *folder == "" {
 		walk(ctx, *library, place)
 		return

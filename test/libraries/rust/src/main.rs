@@ -1,9 +1,10 @@
-//! Lock libraries on a server under test: `lock-clients LIBRARY walk|contention SCRATCH PORT…`.
+//! Lock libraries on a server under test: `lock-clients LIBRARY walk|contention|worker SCRATCH PORT…`.
 
 mod client;
 mod contention;
 mod libraries;
 mod walk;
+mod worker;
 
 use std::env;
 use std::path::PathBuf;
@@ -28,6 +29,7 @@ impl Task {
         match self.name.as_str() {
             "walk" => walk::walk(connect, &self.urls).await,
             "contention" => contention::contend(connect, &self.scratch).await,
+            "worker" => worker::work(connect().await?).await,
             other => Err(Failure::Lasting(format!("{other} is no task"))),
         }
     }
