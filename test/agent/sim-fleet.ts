@@ -28,6 +28,9 @@ export interface SimAgent {
   login: Login | null;
   /** The node in use. */
   node: NodeId;
+  /** The changes of node after the first choice. */
+  readonly switches: { readonly atMs: number; readonly from: NodeId; readonly reason: string }[];
+  readonly process: SimProcess;
   /** The number of writes to its links. */
   writes: number;
   readonly messages: string[];
@@ -42,6 +45,8 @@ export interface FleetOptions {
   readonly isUpgraded?: boolean;
   /** Called at each start of a node. */
   readonly onServe?: (core: NodeCore) => void;
+  /** Called at each start of a node, before it serves. */
+  readonly onBoot?: (frontEnd: FrontEnd) => void;
 }
 
 export class SimFleet {
@@ -71,6 +76,7 @@ export class SimFleet {
     this.cluster.frontEnd = (node) => {
       const frontEnd = new FrontEnd(node, swarm);
       frontEnd.onServe = options.onServe ?? ignore;
+      options.onBoot?.(frontEnd);
       this.#frontEnds.set(node.id, frontEnd);
       return frontEnd;
     };
@@ -140,7 +146,8 @@ export class SimFleet {
     return new AppConnection(owner, { accept }, process, this.#random);
   }
 
-  startAgent(name: string, nodes = NODES, login: Login | null = null): SimAgent {
+  /** An agent that `isOrdered` prefers the nodes in their order, and returns to one after the least delay. */
+  startAgent(name: string, nodes = NODES, login: Login | null = null, isOrdered = false): SimAgent {
     const random = this.#random.split(name);
     const process = new SimProcess(this.events, { turnUs: 0 }, ignore);
     const clock = new NodeClock(this.events, {
@@ -151,7 +158,7 @@ export class SimFleet {
     });
     const message = (_: string, text: string): void => void agent.messages.push(text);
     const agent: SimAgent = {
-      ...{ login, node: 0, writes: 0, messages: [] },
+      ...{ login, process, node: 0, switches: [], writes: 0, messages: [] },
       connect: () => new AppConnection({ name, message, closed: ignore }, core, process, random),
       stop: () => core.destroy(),
       freeze: (ms) => process.pause(ms * 1000),
@@ -160,10 +167,14 @@ export class SimFleet {
       ...{ clock, scheduler: process.scheduler(clock), login: () => agent.login },
       identity: { host: name, version: "1.2.3" },
       saysGoodbye: true,
-      random: () => random.next() / 2 ** 32,
+      random: () => (isOrdered ? 0 : random.next() / 2 ** 32),
       randomBytes: (count) => String(random.next()).padEnd(count, ".").slice(0, count),
       report: (event) => {
-        if (event.kind === "switched") agent.node = Number(event.to);
+        if (event.kind !== "switched") return;
+        const { reason } = event;
+        if (agent.node !== 0)
+          agent.switches.push({ atMs: this.events.nowMs, from: agent.node, reason });
+        agent.node = Number(event.to);
       },
       dial: (address, events) => {
         const server = this.#frontEnds.get(Number(address));

@@ -31,17 +31,19 @@ export class EventQueue {
   /** Events without a delay, in order. They are frequent, and would pass through every level of the heap twice. */
   readonly #immediate: Event[] = [];
   #nowUs = 0;
+  /** The time that the running event has taken. */
+  #aheadUs = 0;
   #sequence = 0;
   #ran = 0;
   #atOnce = 0;
 
   /** The true time, which the simulated nodes cannot read. */
   get nowUs(): number {
-    return this.#nowUs;
+    return this.#nowUs + this.#aheadUs;
   }
 
   get nowMs(): number {
-    return this.#nowUs / 1000;
+    return this.nowUs / 1000;
   }
 
   /** How many events have run. */
@@ -52,11 +54,16 @@ export class EventQueue {
   /** Runs `run` once, `delayUs` from now; whole microseconds, at least 0. */
   in(delayUs: number, run: () => void): Event {
     this.#sequence += 1;
-    const atUs = this.#nowUs + (delayUs > 0 ? Math.floor(delayUs) : 0);
+    const atUs = this.nowUs + (delayUs > 0 ? Math.floor(delayUs) : 0);
     const event: Event = { atUs, sequence: this.#sequence, run, heapIndex: NOT_IN_HEAP };
     if (atUs === this.#nowUs) this.#immediate.push(event);
     else this.#agenda.push(event);
     return event;
+  }
+
+  /** Advances the time for the rest of the running event, and so delays the events that it schedules. No other is delayed. */
+  runAhead(us: number): void {
+    this.#aheadUs += us;
   }
 
   /** Cancels an event if it has not run yet. */
@@ -104,5 +111,6 @@ export class EventQueue {
       throw new Livelock(`${AT_ONCE_MAX} events at ${this.nowMs} ms and no end`);
     }
     event.run();
+    this.#aheadUs = 0;
   }
 }

@@ -2328,6 +2328,20 @@ export const MUTANTS: readonly Mutant[] = [
     flags: ["--agents=overload", "--reads=quorum"],
   },
   {
+    title: "a link opens its streams outside the time budget",
+    file: "server/streams/link-backlog.ts",
+    find: "return !this.isEmpty || this.#intake.yields(this);",
+    replace: "return false;",
+    scenario: { file: "agent/slow-nodes.long.ts", title: "killed under load" },
+  },
+  {
+    title: "an agent returns to its preferred node under load",
+    file: "agent/return.ts",
+    find: "this.hasDelays && working.some(isBusy)",
+    replace: "false",
+    scenario: { file: "agent/slow-nodes.long.ts", title: "only after a flood" },
+  },
+  {
     title: "a lease ends while its renewal waits behind a pipeline",
     file: "server/connections/connection-input.ts",
     find: "return this.#nextCommand(this.#fork);",

@@ -223,7 +223,7 @@ export const EXCLUSIONS: readonly Exclusion[] = [
     reason:
       "Chooses a time, a node or a route. A bug delays or refuses requests, and the group still decides.",
     files: {
-      agent: "agent judge learning preference",
+      agent: "agent judge learning preference return",
       cluster: "memory-limit",
       "cluster/clients": "*",
       "cluster/health": "*",
@@ -235,6 +235,7 @@ export const EXCLUSIONS: readonly Exclusion[] = [
       router: "routes ties",
       "server/admission": "*",
       "server/connections": "evacuation",
+      "server/streams": "link-backlog",
       transport: "peer-list",
     },
   },

@@ -8,9 +8,11 @@
  * - **Pause.** Events wait until the pause ends, as with SIGSTOP.
  * - **Stall.** At a clock reading, the rest of the simulation runs for a while without this process, as when
  *   the kernel preempts it between two instructions.
+ * - **Slow CPU.** Its work takes time, see {@link Cpu}. Do not combine this with stalls.
  */
 import type { Scheduler } from "../../../src/base/ports.ts";
 import type { Event, EventQueue } from "../event-queue.ts";
+import { Cpu } from "./cpu.ts";
 import type { NodeClock } from "./node-clock.ts";
 
 /** Thrown to kill a process in the middle of a call. It is not a failure, and only `SimProcess` sees it. */
@@ -34,6 +36,7 @@ export class SimProcess {
   readonly #events: EventQueue;
   readonly #timing: ProcessTiming;
   readonly #onKilled: () => void;
+  #cpu: Cpu | null = null;
   #alive = true;
   #busy = false;
   #pausedUntilUs = 0;
@@ -73,8 +76,13 @@ export class SimProcess {
   /** Runs `task` in this process after `delayUs`, or later if it is busy or paused. A dead process runs nothing. */
   post(delayUs: number, task: () => void): Event {
     return this.#events.in(delayUs, () => {
-      this.#attempt(task);
+      if (this.#cpu === null) this.#attempt(task);
+      else this.#cpu.add("input", task);
     });
+  }
+
+  slowDown(): Cpu {
+    return (this.#cpu ??= new Cpu(this.#events, (task) => this.#attempt(task)));
   }
 
   /** Runs `task` outside the process after `delayUs`, even during a pause, unless the process has died. */
@@ -157,7 +165,8 @@ export class SimProcess {
   scheduler(clock: NodeClock): Scheduler {
     return {
       defer: (task) => {
-        this.post(this.#timing.turnUs, task);
+        if (this.#cpu === null) this.post(this.#timing.turnUs, task);
+        else this.#cpu.add("deferred", task);
       },
       after: (delayMs, task) => {
         // Cancelling the event is not enough, because its task may already be waiting for a pause to end.

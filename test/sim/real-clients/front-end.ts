@@ -50,12 +50,13 @@ export class FrontEnd implements NodeFrontEnd {
   readonly coreOptions: NodeFrontEnd["coreOptions"];
   readonly process: SimProcess;
   onServe: (core: NodeCore) => void = ignore;
+  onCommand: (args: readonly string[]) => void = ignore;
   /** Receives the warnings about bugs that have only closed a connection. By default, they fail the simulation. */
   onInternalError = (warning: string): void => assert(false, warning);
   readonly #node: SimNode;
   readonly #scheduler: Scheduler;
   readonly settings: Settings;
-  /** The time that the node has spent working. Simulated code takes none, so a scene adds to it. */
+  /** The time that the node has spent working. Simulated code takes none, so a scene or a slow CPU adds to it. */
   busyMs = 0;
   readonly #server: Server;
   readonly #sockets = new Set<SimSocket>();
@@ -158,6 +159,7 @@ export class FrontEnd implements NodeFrontEnd {
     });
     const users = new UserWatch(core.catalog, core.events);
     const dispatch = (args: readonly string[], connection: Connection): void => {
+      this.onCommand(args);
       const isLockRequest = args[0]?.startsWith("LOCK.") === true;
       assert(!this.#isStopping || !isLockRequest, "a stopping node runs no new request");
       if (!server.pause.delays(args, connection, port, dispatch))
