@@ -43,10 +43,7 @@ export function executeTransaction(
     keyspace.work.meter(
       commandSteps(operation.kind === "command" ? operation.args : operationKeys(operation)),
     );
-    const { sampler } = keyspace.events;
-    if (sampler !== null) sampler.isWatched = watched.length > 0;
     const reply = execute(operation);
-    if (sampler !== null) sampler.isWatched = false;
     if (canRollBack && isLimitError(reply)) return execRefused(reply);
     const mayGoOn = keyspace.work.take(SCANNED_STEPS * keyspace.scanned);
     keyspace.scanned = 0;

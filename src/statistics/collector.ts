@@ -3,6 +3,7 @@ import type { Millis } from "../base/ids.ts";
 import type { LockSample, SampleKind } from "../machine/locks/lock-samples.ts";
 import { LockSamples } from "../machine/locks/lock-samples.ts";
 import { listingDatabase } from "../machine/namespace.ts";
+import { SEEN } from "../machine/script/libraries/judgement.ts";
 import type { ContendedLock } from "./contended-lock.ts";
 import type { LockSource } from "./contended-locks.ts";
 import { ContendedLocks } from "./contended-locks.ts";
@@ -156,6 +157,7 @@ export class LockCollector {
         return;
       case "released":
         tally.released += 1;
+        if (sample.isOwnerChecked) tally.seen |= SEEN.ownerChecked;
         this.#countEnd(row, sample, elapsedMs);
         weigh(row, "released");
         if (spanMs > 0 && elapsedMs > NEAR_EXPIRY_SHARE * spanMs && spanMs <= row.longestLeaseMs) {
@@ -192,7 +194,12 @@ export class LockCollector {
         this.#finished.add(db, sample);
         this.contended.find(db, key)?.ended(elapsedMs);
         return;
+      case "consumed":
+        this.contended.find(db, key)?.ended(elapsedMs);
+        weigh(row, "stray");
+        return;
       case "missed":
+        tally.seen |= SEEN.ownerChecked;
         countLate(row, key);
         return;
       case "timed-out":

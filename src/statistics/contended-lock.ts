@@ -2,6 +2,8 @@
 import type { ClientIdentity } from "../base/identity/client-identity.ts";
 import type { Millis } from "../base/ids.ts";
 import type { HolderSummary, LockSummary } from "../machine/locks/lock-summary.ts";
+import { OWNER_BYTES_MAX } from "../machine/script/libraries/judgement.ts";
+import { libraryOfLock } from "../machine/script/libraries/names.ts";
 import type { BlockingHold, LockWarning, PatternHistory } from "./lock-warning.ts";
 import { isHot, isStuck, sumOf, Traffic, usualHoldMs } from "./lock-warning.ts";
 import { exampleOf } from "./name-pattern.ts";
@@ -20,7 +22,6 @@ const REFUSALS_MIN = 3;
 
 /** An owner that has not retried for this long has given up. */
 const RETRY_MS_MAX: Millis = 15_000;
-const OWNER_BYTES_MAX = 256;
 
 /** The clock advances once per second, and a write takes time to reach the log. */
 const SLACK_MS: Millis = 2_000;
@@ -100,10 +101,11 @@ export class ContendedLock {
     this.#traffic.refused += 1;
     this.#blocked(nowMs, nowMs);
     if (owner === "") return;
-    hold.rivals += 1;
     this.#traffic.rivals += 1;
+    if (owner.length > OWNER_BYTES_MAX) return;
+    hold.rivals += 1;
     if (owner === hold.poller) hold.retries += 1;
-    else if (nowMs - hold.polledAtMs <= RETRY_MS_MAX || owner.length > OWNER_BYTES_MAX) return;
+    else if (nowMs - hold.polledAtMs <= RETRY_MS_MAX) return;
     hold.poller = owner;
     hold.polledAtMs = nowMs;
   }
@@ -247,7 +249,7 @@ export class ContendedLock {
   }
 
   #describe(holder: HolderSummary): BlockingHold {
-    const { writtenAtMs, isForgotten, wasQueued, rivals, retries } = this.#hold;
+    const { writtenAtMs, isForgotten, wasQueued, rivals, retries, poller } = this.#hold;
     const isRenewed = holder.isBound || writtenAtMs > this.#nowMs - holder.heldMs + SLACK_MS;
     const isGone = this.#closedAgoMs !== null || (isForgotten && !isRenewed);
     const hasFixedName = this.pattern !== null && exampleOf(this.pattern, "") === this.key;
@@ -258,6 +260,7 @@ export class ContendedLock {
       wasQueued,
       rivals,
       retries,
+      library: libraryOfLock(this.key, [poller])?.name ?? null,
       hasFixedName,
     };
   }

@@ -1,5 +1,7 @@
 /** Decides whether a pattern's lease is too short. The command, the dashboard and the metrics all use this rule. */
-import type { Counts } from "./tally.ts";
+import { judgeTraffic, SEEN } from "../machine/script/libraries/judgement.ts";
+import { libraryOfLock } from "../machine/script/libraries/names.ts";
+import type { Counts, Tally } from "./tally.ts";
 
 /** From the strongest evidence to the weakest. */
 export const LEASE_WARNINGS = ["late", "near-expiry", "expiring"] as const;
@@ -11,7 +13,7 @@ export interface Windows {
   readonly pattern: string | null;
   readonly recent: Readonly<Counts>;
   /** Includes `recent`. */
-  readonly hour: Readonly<Counts>;
+  readonly hour: Readonly<Tally>;
 }
 
 /** The share of the holds below which only a late release causes a warning. */
@@ -21,6 +23,11 @@ const SHARE_MIN = 0.01;
 const RELEASES_MIN = 3;
 
 export function leaseWarning(row: Windows, window: "recent" | "hour"): LeaseWarning | null {
+  const warning = evidenceOf(row, window);
+  return warning === null || mayBeCache(row) ? null : warning;
+}
+
+function evidenceOf(row: Windows, window: "recent" | "hour"): LeaseWarning | null {
   const { late, released, expired, nearExpiry, renewals } = row[window];
   if (late > 0) return "late";
   // That row mixes locks with keys that are meant to expire.
@@ -35,6 +42,17 @@ export function leaseWarning(row: Windows, window: "recent" | "hour"): LeaseWarn
 /** A hold that expires without a later release has probably lost its owner, and a longer lease would not help. */
 export function isLeaseTooShort(warning: LeaseWarning | null): boolean {
   return warning === "late" || warning === "near-expiry";
+}
+
+/** A cache may also use `SET NX` and `DEL`, but it reads first, and so is not refused. The samples show no reads. */
+function mayBeCache({ pattern, hour }: Windows): boolean {
+  if (hour.refused + hour.waits.count > 0) return false;
+  const library = libraryOfLock(pattern ?? "")?.name ?? null;
+  const seen = hour.seen | SEEN.conditional | SEEN.read;
+  return (
+    (hour.seen & SEEN.ownerChecked) === 0 &&
+    judgeTraffic({ library, seen, counts: hour }).verdict !== "lock"
+  );
 }
 
 /** Idempotency keys are seldom released. */

@@ -4,6 +4,7 @@
  */
 import type { Millis } from "../base/ids.ts";
 import type { HolderSummary } from "../machine/locks/lock-summary.ts";
+import { judgeTraffic } from "../machine/script/libraries/judgement.ts";
 import type { Tally } from "./tally.ts";
 
 export const LOCK_WARNINGS = ["stuck", "hot"] as const;
@@ -38,6 +39,8 @@ export interface BlockingHold {
   readonly rivals: number;
   /** How often a refused owner has come back. */
   readonly retries: number;
+  /** The library that the key or a refused owner shows. */
+  readonly library: string | null;
   /** True if the pattern has no wildcard. */
   readonly hasFixedName: boolean;
 }
@@ -52,7 +55,7 @@ export function usualHoldMs(hold: BlockingHold, { hour, total }: PatternHistory)
   if (hold.isKeptAlive) return releasedHoldMs(hour, 10, 0.8);
   const usualMs = releasedHoldMs(hour, 3, 1 / 3);
   if (usualMs !== null || !hold.isGone || !isRare(hour)) return usualMs;
-  return releasedHoldMs(total, isEndless(hold) ? 1 : 3, 1 / 3);
+  return releasedHoldMs(total, isEndless(hold) || isKnownLock(hold, total) ? 1 : 3, 1 / 3);
 }
 
 function releasedHoldMs(
@@ -73,9 +76,14 @@ export function isStuck(hold: BlockingHold, history: PatternHistory): boolean {
   // A rarely used lock has no usual hold. A pattern with many holds and few releases is meant to outlive its clients.
   const { hour } = history;
   if (!isGone || !isRare(hour) || hour.expired + hour.broken >= 3) return false;
-  if (wasQueued || retries >= ATTEMPTS_MIN) return true;
+  if (wasQueued || retries >= ATTEMPTS_MIN || hold.library !== null) return true;
   // Each caller may have a new owner. So do the duplicates of a request, but their keys have an ID or a TTL.
   return isEndless(hold) && hasFixedName && rivals >= ATTEMPTS_MIN;
+}
+
+/** The samples show no reads, so `SET NX` and `DEL` alone may also be those of a one-time code. */
+function isKnownLock({ library }: BlockingHold, counts: Tally): boolean {
+  return judgeTraffic({ library, seen: counts.seen, counts }).verdict === "lock";
 }
 
 /** True if the key was taken like a lock, and nothing but a release ends its hold. */

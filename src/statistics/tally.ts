@@ -25,6 +25,8 @@ export interface TallyData extends Readonly<Counts> {
   readonly waits: DurationData;
   readonly leaseMs: Millis;
   readonly leaseVotes: number;
+  /** Release 0.15 leaves this out. */
+  readonly seen?: number;
 }
 
 export class Tally implements TallyData {
@@ -48,6 +50,8 @@ export class Tally implements TallyData {
   /** The usual lease, found by a Boyer-Moore majority vote, or 0. */
   leaseMs: Millis = 0;
   leaseVotes = 0;
+  /** The bits of `SEEN` that the samples have shown. */
+  seen = 0;
 
   voteForLease(leaseMs: Millis, votes: number): void {
     if (leaseMs === this.leaseMs) this.leaseVotes += votes;
@@ -60,6 +64,7 @@ export class Tally implements TallyData {
 
   add(other: TallyData): this {
     for (const name of COUNTS) this[name] += other[name];
+    this.seen |= other.seen ?? 0;
     this.holds.add(other.holds);
     this.waits.add(other.waits);
     if (this.leaseMs === 0) this.leaseMs = other.leaseMs;

@@ -6,9 +6,8 @@ import { commandOf } from "../machine/locks/command-rig.ts";
 import { ending, renewing, SHARED, WAIT } from "../machine/locks/lock-rig.ts";
 import { newEngine } from "../machine/script/script-fixture.ts";
 import { suite } from "../support/suite.ts";
-import { rowsOf, StatisticsRig } from "./statistics-rig.ts";
+import { rowsOf, StatisticsRig, UNLOCK } from "./statistics-rig.ts";
 
-const UNLOCK = `if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end`;
 const MINUTE_MS = 60_000;
 
 const scripted = async () => new StatisticsRig(0, { scripts: await newEngine() });
@@ -21,6 +20,13 @@ function work(rig: StatisticsRig, count: number, workMs: number, end: string | n
     rig.after(workMs);
     if (end !== null) rig.run(end.replace("KEY", key));
   }
+}
+
+/** A refusal shows that `SET NX` and `DEL` are not those of a cache. */
+function contended(): StatisticsRig {
+  const rig = new StatisticsRig(0);
+  rig.run("set job:0 me nx px 1000", "set job:0 you nx px 1000", "del job:0");
+  return rig;
 }
 
 suite("statistics/counts", (test) => {
@@ -164,7 +170,7 @@ suite("statistics/counts", (test) => {
   });
 
   test("a cache that is filled with SET NX and sometimes deleted has no late DEL", () => {
-    const rig = new StatisticsRig(0);
+    const rig = contended();
     for (let id = 0; id < 100; id += 1) rig.from("web", commandOf(`set job:${id} x nx px 1000`));
     rig.after(1_001);
     for (let id = 0; id < 20; id += 1) rig.from("web", commandOf(`del job:${id}`));
@@ -172,12 +178,31 @@ suite("statistics/counts", (test) => {
     assert.is(rig.warning(), null);
   });
 
-  test("a SET without a condition is no lock, unless a script or WATCH may have checked one", async () => {
+  test("keys that are deleted without a check warn only once a request has been refused", () => {
+    const [bare, checked] = [new StatisticsRig(0), new StatisticsRig(0)];
+    work(bare, 5, 900, "del KEY");
+    work(checked, 5, 900, "delex KEY ifeq me");
+    assert.equal([bare.warning(), checked.warning()], [null, "near-expiry"]);
+    bare.run("set job:1 me nx px 1000", "set job:1 you nx px 1000");
+
+    assert.is(bare.warning(), "near-expiry");
+  });
+
+  test("a one-time code that GETDEL takes is not released", () => {
+    const rig = contended();
+    work(rig, 5, 900, "getdel KEY");
+
+    assert.equal([rig.row().recent.released, rig.warning()], [1, null]);
+  });
+
+  test("a SET without a condition is no lock, unless a script or WATCH has checked its key", async () => {
     const rig = await scripted();
     rig.run("set code:1 a px 1000", "set code:2 b px 1000", "mset code:3 c");
     rig.run("set code:1 d px 1000");
     rig.after(900).run("del code:1 code:3");
-    rig.after(200).lua(`return redis.call("set", KEYS[1], "me", "px", 1000)`, ["job:1"]);
+    const write = `return redis.call("set", KEYS[1], "me", "px", 1000)`;
+    rig.after(200).lua(write, ["code:4"]);
+    rig.lua(`if redis.call("exists", KEYS[1]) == 0 then ${write} end`, ["job:1"]);
     const keys = ["job:2"];
     const watch = { kind: "command", db: 0, args: ["watch", ...keys], keys, write: false } as const;
     const [version = ""] = rig.read(watch) as string[];
@@ -223,7 +248,7 @@ suite("statistics/counts", (test) => {
   });
 
   test("a pattern that is normally released warns when its holds expire, until the window has passed", () => {
-    const rig = new StatisticsRig(0);
+    const rig = contended();
     work(rig, 20, 100, "del KEY");
     rig.after(10 * MINUTE_MS);
     work(rig, 100, 1_001, null);
@@ -237,7 +262,7 @@ suite("statistics/counts", (test) => {
   });
 
   test("holds that come close to their lease warn, unless they are renewed", () => {
-    const [close, renewed] = [new StatisticsRig(0), new StatisticsRig(0)];
+    const [close, renewed] = [contended(), new StatisticsRig(0)];
     work(close, 5, 900, "del KEY");
     renewed.acquire("job:1", "me");
     for (let step = 0; step < 9; step += 1)
@@ -249,7 +274,7 @@ suite("statistics/counts", (test) => {
   });
 
   test("idempotency keys do not warn, even if some are deleted after a failure", () => {
-    const rig = new StatisticsRig(0);
+    const rig = contended();
     for (let round = 0; round < 10; round += 1) {
       work(rig, 1, 10, "del KEY");
       work(rig, 4, 10, "set KEY result xx keepttl");
@@ -269,7 +294,8 @@ suite("statistics/counts", (test) => {
       assert.equal(rig.counts(), { grants: 5, shortened: 5, released: 5 });
       assert.equal([rig.row().recent.holds.longestMs, rig.warning()], [300, null]);
 
-      work(rig, 1, 1_001, null);
+      rig.run("set job:0 me nx px 1000", "set job:0 you nx px 1000");
+      rig.after(1_001).run("get job:0");
       assert.is(rig.warning(), "expiring");
     });
   }
@@ -287,7 +313,7 @@ suite("statistics/counts", (test) => {
   test("a cache or a rate limiter that writes a shorter TTL releases nothing", async () => {
     const rig = await scripted();
     rig.run("set job:1 a nx px 9000", "set job:1 b px 1000", "set job:2 a nx px 9000");
-    rig.lua(`return redis.call("set", KEYS[1], "b", "px", 1000)`, ["job:2"]);
+    rig.lua(`redis.call("get", KEYS[1]) redis.call("set", KEYS[1], "b", "px", 1000)`, ["job:2"]);
     rig.after(2_000);
 
     assert.equal(rig.counts(), { grants: 3, broken: 2, expired: 2 });

@@ -9,6 +9,8 @@ import { encodeReport, sumOfReports } from "../../src/statistics/report.ts";
 import { COUNTS } from "../../src/statistics/tally.ts";
 import { CommandRig } from "../machine/locks/command-rig.ts";
 
+export const UNLOCK = `if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end`;
+
 export function newCollector(nowMs = 0, configured: readonly string[] = []): LockCollector {
   const rethrow = (thrown: unknown): never => {
     throw thrown;

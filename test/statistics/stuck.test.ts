@@ -6,11 +6,13 @@ import {
   DATABASE_CONTENDED_LOCKS_MAX,
   DATABASES,
 } from "../../src/base/limits.ts";
+import type { Operation } from "../../src/machine/operation.ts";
 import { encodeReport } from "../../src/statistics/report.ts";
 import { commandOf } from "../machine/locks/command-rig.ts";
 import { SHARED } from "../machine/locks/lock-rig.ts";
+import { newEngine } from "../machine/script/script-fixture.ts";
 import { suite } from "../support/suite.ts";
-import { word } from "./statistics-rig.ts";
+import { StatisticsRig, UNLOCK, word } from "./statistics-rig.ts";
 import {
   every,
   INCIDENTS,
@@ -29,10 +31,12 @@ const STUCK = [`${STUCK_KEY} stuck`];
 const HOUR_MS = 60 * MINUTE_MS;
 const HOUR = { ttlMs: HOUR_MS, waitMs: HOUR_MS };
 
-const inDatabase0 = (line: string) => commandOf(line);
-const attempts = (key: string) =>
-  ["a", "b", "c", "d", "e"].map((owner) => `set ${key} ${owner} nx px 600000`);
-const contended = (key: string) => [...attempts(key), `del ${key}`];
+const ATTEMPTS = ["a", "b", "c", "d"].map((owner) => commandOf(`set key ${owner} nx px 600000`));
+const attempts = (key: string) => ATTEMPTS.map((attempt) => ({ ...attempt, key }) as Operation);
+const contended = (key: string): Operation[] => [
+  ...attempts(key),
+  { kind: "delete", db: 0, keys: [key] },
+];
 
 /** Returns the warnings that have appeared at any time. */
 function warningsDuring(traffic: Traffic, minutes: number): string[] {
@@ -150,7 +154,7 @@ suite("statistics/stuck", (test) => {
     assert.equal(traffic.warnings, STUCK);
   });
 
-  const floods: Record<string, (id: number) => string[]> = {
+  const floods: Record<string, (id: number) => Operation[]> = {
     "briefly contended locks of its own pattern": (id) => contended(`invoice:${10_000 + id}`),
     "briefly contended locks of many patterns": (id) => contended(`${word(id % 500)}:${id}`),
     "throttles that refuse for longer, and more often": (id) => attempts(`throttle:${id % 900}`),
@@ -160,7 +164,7 @@ suite("statistics/stuck", (test) => {
       const traffic = warmedUp();
       const { rig } = traffic;
       for (let second = 0, id = 0; second < 80; second += 1) {
-        for (const end = id + 300; id < end; id += 1) rig.apply(...commandsOf(id).map(inDatabase0));
+        for (const end = id + 300; id < end; id += 1) rig.apply(...commandsOf(id));
         // Each attempt comes when the others have taken all the room that they can get.
         if (second === 25) once(traffic, `set ${STUCK_KEY} crashed nx px 600000`);
         else if (second > 25 && second % 10 === 5) rig.run(`set ${STUCK_KEY} rival-${second} nx`);
@@ -184,6 +188,34 @@ suite("statistics/stuck", (test) => {
       assert.equal(traffic.pass(3 * MINUTE_MS).warnings, [`${JOB_KEY} stuck`]);
     });
   }
+
+  test("a ShedLock job whose minimum hold is its whole lease counts as released", () => {
+    const traffic = new Traffic();
+    traffic.start(scheduledJob(traffic, { everyMs: 25_000, atLeastMs: 90_000, atMostMs: 90_000 }));
+
+    assert.equal(warningsDuring(traffic, 4), []);
+    const { released, expired } = traffic.rig.row(JOB_KEY).hour;
+    assert.equal([released, expired], [2, 0]);
+  });
+
+  test("the first run of a known library's job is stuck if it crashes", () => {
+    const traffic = new Traffic();
+    const times = { everyMs: 30_000, atLeastMs: 5_000, atMostMs: HOUR_MS };
+    traffic.start(scheduledJob(traffic, { ...times, crashingRun: 0 }, "renamed:7"));
+
+    assert.equal(traffic.pass(MINUTE_MS).warnings, ["renamed:7 stuck"]);
+  });
+
+  test("one release shows a lock if it names the owner, which that of a one-time code does not", async () => {
+    const traffic = new Traffic(new StatisticsRig(0, { scripts: await newEngine() }));
+    once(traffic, "set code:1 a nx px 600000", "del code:1", "set report:1 a nx px 600000");
+    traffic.rig.lua(UNLOCK, ["report:1"], "a");
+    const take = (round: number) =>
+      ["code:2", "report:2"].map((key) => `set ${key} ${round} nx px 600000`);
+    traffic.start(every(10_000, (round) => once(traffic, ...take(round))));
+
+    assert.equal(warningsDuring(traffic, 2), ["report:2 stuck"]);
+  });
 
   test("a crashed job that runs twice an hour is stuck from its first skipped run on", () => {
     const traffic = new Traffic();

@@ -18,14 +18,14 @@ const STEP_MS = 50;
 export const MINUTE_MS = 60_000;
 
 export class Traffic {
-  readonly rig = new StatisticsRig(0);
+  readonly rig: StatisticsRig;
   readonly #addresses = new ClientAddresses();
   readonly #watch: LockWatch;
   readonly #programs = new Map<Program, number>();
   #clients = 0;
 
-  constructor() {
-    const { rig } = this;
+  constructor(rig = new StatisticsRig(0)) {
+    this.rig = rig;
     const { inspect } = rig.machine;
     const group = {
       ...{ id: 0, leads: true, summary: { level: FEATURE_LEVEL } },

@@ -40,7 +40,12 @@ export class PlainKeys {
   isPlainWrite(name: Name, old: Item | null, isConditional = false): boolean {
     if (this.#host.level < FEATURES.plainSetsUnrecorded || isRedlockDatabase(name.db)) return false;
     if (old !== null && isLock(old)) return old.isPlain;
-    return !isConditional && !this.#watched.has(name) && !this.#read.has(name);
+    return !isConditional && !this.isChecked(name);
+  }
+
+  /** True if the running transaction watches the key, or the running script has read it. */
+  isChecked(name: Name): boolean {
+    return this.#watched.has(name) || this.#read.has(name);
   }
 }
 

@@ -3,6 +3,7 @@ import type { Millis } from "../../base/ids.ts";
 import type { DenialKind, LockEventKind } from "../events.ts";
 import type { Database } from "../keyspace/database.ts";
 import type { Item } from "../keyspace/item.ts";
+import { endsByShortening } from "../script/libraries/names.ts";
 import { heldSinceMs, isLock, lockOf } from "./lock-facts.ts";
 import type { Waiter } from "./lock-records.ts";
 import { Place } from "./lock-records.ts";
@@ -12,6 +13,7 @@ interface Host {
   readonly nowMs: Millis;
   readonly client: string;
   readonly inScript: boolean;
+  readonly plainKeys: { isChecked(name: Key): boolean };
   databaseIfInUse(db: number): Database | null;
 }
 
@@ -26,11 +28,14 @@ const MISSED_NAMES_MAX = 8;
 /** Redisson's write lock appends this to its owner. */
 const WRITE_SUFFIX = ":write";
 
+/** If a job's minimum hold is its whole lease, the write that ends it extends the lease by its own time in transit. */
+const TRANSIT_MS_MAX: Millis = 1_000;
+
 export class LockSampler {
   readonly samples: LockSamples;
-  /** True during a command of a transaction with WATCH. */
-  isWatched = false;
   readonly #host: Host;
+  /** True from a DEL of a string lock that nothing has checked until the sample of its release. */
+  #isBareDelete = false;
 
   constructor(host: Host, samples: LockSamples) {
     this.#host = host;
@@ -49,6 +54,10 @@ export class LockSampler {
     const sample = this.samples.add(kind as SampleKind, db, key);
     sample.elapsedMs = this.#host.nowMs - hold.sinceMs;
     sample.spanMs = deadlineMs === 0 ? 0 : deadlineMs - hold.sinceMs;
+    if (kind === "released") {
+      sample.isOwnerChecked = !this.#isBareDelete;
+      this.#isBareDelete = false;
+    }
     if (kind !== "expired") return;
     sample.deadlineMs = deadlineMs;
     sample.owner = owner;
@@ -62,16 +71,26 @@ export class LockSampler {
   /** Call this after a SET without a condition. A script or WATCH may have checked one instead. */
   written(lengthBefore: number): void {
     const { samples } = this;
-    if (this.#host.inScript || this.isWatched || samples.length === lengthBefore) return;
+    if (samples.length === lengthBefore) return;
     const last = samples.at(samples.length - 1);
-    if (last.kind === "acquired") last.kind = "written";
+    if (last.kind === "acquired" && !this.#host.plainKeys.isChecked(last)) last.kind = "written";
   }
 
   /** Call this before a DEL removes `item`. A script names its owner instead, see {@link scriptEnded}. */
   deleting(db: number, key: string, item: Item | null): void {
-    const { client, inScript } = this.#host;
+    const { client, inScript, plainKeys } = this.#host;
+    this.#isBareDelete =
+      !inScript && item?.content === null && isLock(item) && !plainKeys.isChecked(item);
     if (inScript || client === "" || item?.client === client || item?.client === "") return;
     this.samples.add(item === null ? "deleted-absent" : "deleted-foreign", db, key).client = client;
+  }
+
+  /** Call this after a GETDEL, which takes a value such as a one-time code and releases no lock. */
+  consumed(lengthBefore: number): void {
+    const { samples } = this;
+    if (this.#host.inScript || samples.length === lengthBefore) return;
+    const first = samples.at(lengthBefore);
+    if (first.kind === "released") first.kind = "consumed";
   }
 
   waited({ db, key }: Key, { arrivedMs }: Waiter): void {
@@ -90,7 +109,8 @@ export class LockSampler {
 
   /** Call this before the deadline of a lock changes, and possibly its value. */
   leaseChanging(item: Item, beforeMs: Millis, afterMs: Millis, value = item.value): void {
-    if (afterMs === 0 || beforeMs === 0 || afterMs >= beforeMs) return;
+    if (afterMs === 0 || beforeMs === 0 || afterMs > beforeMs + TRANSIT_MS_MAX) return;
+    if (afterMs >= beforeMs && !endsByShortening(item.value)) return;
     // A rate limiter's script rewrites its state with any TTL.
     if (value !== item.value && this.#host.inScript) return;
     const sample = this.samples.add("shortened", item.db, item.key);

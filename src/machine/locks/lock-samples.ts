@@ -7,6 +7,7 @@ import { LOCK_SAMPLES_MAX } from "../../base/limits.ts";
 
 /**
  * - `written`: a SET without a condition has created or replaced a key, which is therefore no lock.
+ * - `consumed`: a GETDEL has removed a key.
  * - `deleted-absent`, `deleted-foreign`: a DEL has found no key, or the lock of another client.
  * - `shortened`: a write has moved the end of a lease forward. The samples of the write itself follow.
  * - `missed`: a request that may be a release or a renewal has named an owner that does not hold the lock.
@@ -15,6 +16,7 @@ import { LOCK_SAMPLES_MAX } from "../../base/limits.ts";
 export type SampleKind =
   | "acquired"
   | "written"
+  | "consumed"
   | "deleted-absent"
   | "deleted-foreign"
   | "renewed"
@@ -35,6 +37,8 @@ export class LockSample {
   key = "";
   /** Set only for `expired`, `missed` and `refused`. Empty if the refused value is also that of the holder. */
   owner = "";
+  /** Set only for `released`. False for a DEL outside a script, unless WATCH names the key. */
+  isOwnerChecked = false;
   /** The holder's client for `expired`, and the sender of a DEL. */
   client = "";
   /** The length of the wait for `waited`. Otherwise the age of the hold, which for a failed request is the oldest one. */
