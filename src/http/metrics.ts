@@ -8,6 +8,7 @@
 import type { HistoryStatus, SinkStatus } from "../base/history-sink.ts";
 import { collectDefaultMetrics, Counter, Gauge, Registry } from "prom-client";
 import { crc32c } from "../base/encoding/crc32c.ts";
+import type { Histogram } from "../base/histogram.ts";
 import type { GroupId } from "../base/ids.ts";
 import type { CertificateStatus } from "../base/tls-settings.ts";
 import type { MemberNode } from "../admin/status.ts";
@@ -20,7 +21,7 @@ import type { EventSource } from "../group/subscriptions.ts";
 import type { LockEventKind } from "../machine/events.ts";
 import { LOCK_KINDS } from "../machine/events.ts";
 import { PATTERN_METRICS } from "./pattern-metrics.ts";
-import { TimeHistogram, type Times } from "./time-histogram.ts";
+import { TimeHistogram } from "./time-histogram.ts";
 import { HEALTH_CAUSES } from "../admin/health.ts";
 
 export interface MetricsSource {
@@ -435,7 +436,7 @@ export class Metrics {
     bounds: SECONDS,
   });
   /** The latency series by command name as sent, which saves converting the case for every command. */
-  readonly #timesBySpelling = new Map<string, Times>();
+  readonly #timesBySpelling = new Map<string, Histogram>();
   readonly #events = new Map<GroupId, Map<LockEventKind, { count: number }>>();
   #unsubscribes: (() => void)[] | null = null;
 
@@ -458,10 +459,10 @@ export class Metrics {
     countEvents("paxlock_lock_events_total", { byGroup: false });
     countEvents("paxlock_group_lock_events_total", { byGroup: true });
     for (const [name, kind] of LOCK_HISTOGRAMS) {
-      const histogram: TimeHistogram = new TimeHistogram(this.#registry, {
+      new TimeHistogram(this.#registry, {
         ...described(name),
         bounds: LONG_SECONDS,
-        collect: () => histogram.of().copy(source.server.lockStatistics.collector?.[kind]),
+        series: () => source.server.lockStatistics.collector?.[kind],
       });
     }
     collectDefaultMetrics({ register: this.#registry });
@@ -487,7 +488,7 @@ export class Metrics {
     this.#unsubscribes ??= [
       this.#source.onAnswered((name, seconds) => {
         const times = this.#timesBySpelling.get(name) ?? this.#timesOf(name);
-        times.add(seconds);
+        times.record(seconds);
       }),
       this.#source.events.subscribe({ kinds: LOCK_KINDS, hostedOnly: true }, (events) => {
         // The events of one call belong to one log entry.
@@ -504,7 +505,7 @@ export class Metrics {
     return this.#registry.metrics();
   }
 
-  #timesOf(name: string): Times {
+  #timesOf(name: string): Histogram {
     const command = name.toLowerCase();
     const times = this.#commands.of(COMMANDS.has(command) ? command : "unknown");
     const isKept = COMMANDS.has(command) && this.#timesBySpelling.size < SPELLINGS_MAX;

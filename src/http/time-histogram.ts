@@ -1,51 +1,19 @@
 /**
- * A latency histogram that is cheap enough to update for every command.
+ * Exports histograms to Prometheus.
  *
  * The histogram in `prom-client` builds a string from its labels on every update, which takes as long as
  * granting a lock. This class is exported through `prom-client` like a built-in metric.
  */
 import type { MetricObjectWithValues, MetricValueWithName, Registry } from "prom-client";
-import type { TotalDurations } from "../statistics/durations.ts";
-
-/** One series of a histogram. */
-export class Times {
-  /** One count per bucket, followed by the count above the highest bucket. */
-  readonly counts: number[];
-  readonly #bounds: readonly number[];
-  sum = 0;
-
-  constructor(bounds: readonly number[]) {
-    this.#bounds = bounds;
-    this.counts = [...bounds, Infinity].map(() => 0);
-  }
-
-  add(seconds: number): void {
-    const bounds = this.#bounds;
-    let index = 0;
-    while (index < bounds.length && seconds > (bounds[index] ?? 0)) index += 1;
-    this.counts[index] = (this.counts[index] ?? 0) + 1;
-    this.sum += seconds;
-  }
-
-  /** Replaces the counts with those of the lock statistics, if there are any. */
-  copy(durations: TotalDurations | undefined): void {
-    let below = 0;
-    for (const [index, seconds] of [...this.#bounds, Infinity].entries()) {
-      const upTo = durations?.countUpTo(1_000 * seconds) ?? 0;
-      this.counts[index] = upTo - below;
-      below = upTo;
-    }
-    this.sum = (durations?.sumMs ?? 0) / 1_000;
-  }
-}
+import { bucketsUpTo, Histogram } from "../base/histogram.ts";
 
 export class TimeHistogram {
   readonly name: string;
   readonly #help: string;
   readonly #bounds: readonly number[];
   readonly #label: string | null;
-  readonly #collect: (() => void) | undefined;
-  readonly #times = new Map<string, Times>();
+  readonly #series: (() => Histogram | undefined) | undefined;
+  readonly #times = new Map<string, Histogram>();
 
   /**
    * With a `label`, each label value has its own series. `bounds` are the buckets' upper limits in
@@ -58,48 +26,48 @@ export class TimeHistogram {
       readonly help: string;
       readonly bounds: readonly number[];
       readonly label?: string;
-      /** Runs before each export. */
-      readonly collect?: () => void;
+      /** Returns the only series, if another component records it in milliseconds. */
+      readonly series?: () => Histogram | undefined;
     },
   ) {
     this.name = about.name;
     this.#help = about.help;
     this.#bounds = about.bounds;
     this.#label = about.label ?? null;
-    this.#collect = about.collect;
+    this.#series = about.series;
     // The registry uses only a metric's name and its `get` method.
     registry.registerMetric(this as unknown as Parameters<Registry["registerMetric"]>[0]);
   }
 
-  /** Returns the series for a label value. Callers should cache it. */
-  of(value = ""): Times {
+  /** Returns the series for a label value, which takes seconds. Callers should cache it. */
+  of(value = ""): Histogram {
     let times = this.#times.get(value);
     if (times === undefined) {
-      times = new Times(this.#bounds);
+      times = new Histogram(bucketsUpTo(this.#bounds));
       this.#times.set(value, times);
     }
     return times;
   }
 
   async get(): Promise<MetricObjectWithValues<MetricValueWithName<string>>> {
-    this.#collect?.();
+    if (this.#series !== undefined) this.#times.set("", this.#series() ?? this.of());
     const values = [...this.#times].flatMap(([value, times]) => this.#print(value, times));
     const { name } = this;
     return { name, help: this.#help, type: "histogram", aggregator: "sum", values } as never;
   }
 
-  #print(value: string, { counts, sum }: Times): MetricValueWithName<string>[] {
+  #print(value: string, times: Histogram): MetricValueWithName<string>[] {
     const labels = this.#label === null ? {} : { [this.#label]: value };
-    let below = 0;
-    const buckets = counts.map((count, index) => {
-      below += count;
-      const le = this.#bounds[index] ?? "+Inf";
-      return { metricName: `${this.name}_bucket`, labels: { le, ...labels }, value: below };
-    });
+    const perSecond = this.#series === undefined ? 1 : 1_000;
+    const buckets = [...this.#bounds, Infinity].map((seconds) => ({
+      metricName: `${this.name}_bucket`,
+      labels: { le: seconds === Infinity ? "+Inf" : seconds, ...labels },
+      value: times.countUpTo(perSecond * seconds),
+    }));
     return [
       ...buckets,
-      { metricName: `${this.name}_sum`, labels, value: sum },
-      { metricName: `${this.name}_count`, labels, value: below },
+      { metricName: `${this.name}_sum`, labels, value: times.sum / perSecond },
+      { metricName: `${this.name}_count`, labels, value: times.count },
     ];
   }
 }

@@ -1,11 +1,10 @@
 /** Keeps the last hour of the cluster's activity and of each tenant's usage in memory. */
-import { addIncrease, noDurations, quantileMs } from "../base/duration-counts.ts";
+import { Histogram, LATENCY_BUCKETS, LOCK_BUCKETS } from "../base/histogram.ts";
 import type { NodeId } from "../base/ids.ts";
 import type { NodeActivity } from "../cluster/status/activity.ts";
 import type { ServerPort } from "../commands/server-port.ts";
 import { totalKeys } from "../commands/statistics.ts";
 import { databaseOf, type TenantRecord } from "../machine/access/tenants.ts";
-import { Durations } from "../statistics/durations.ts";
 import {
   TREND_KEPT_MS,
   type ClusterPoint,
@@ -85,7 +84,7 @@ function combine(
     connections: 0,
     stateBytes: 0,
   };
-  const [acquires, waits] = [noDurations(), new Durations()];
+  const [acquires, waits] = [new Histogram(LATENCY_BUCKETS), new Histogram(LOCK_BUCKETS)];
   const errors = new Map<string, NamedErrorRate>();
   for (const [node, after] of current) {
     const before = previous.get(node);
@@ -104,16 +103,16 @@ function combine(
     }
     totals.connections += after.connections;
     totals.stateBytes = Math.max(totals.stateBytes, after.stateBytes);
-    addIncrease(acquires, before.acquireTimes, after.acquireTimes);
-    waits.add(Durations.between(before.waits, after.waits));
+    acquires.addIncrease(before.acquireTimes, after.acquireTimes);
+    waits.addIncrease(before.waits, after.waits);
   }
   return {
     ...totals,
     topErrors: [...errors.values()]
       .sort((one, other) => other.perSecond - one.perSecond)
       .slice(0, TOP_ERRORS_MAX),
-    acquireP50Ms: quantileMs(acquires, 0.5),
-    acquireP99Ms: quantileMs(acquires, 0.99),
+    acquireP50Ms: acquires.quantileMs(0.5),
+    acquireP99Ms: acquires.quantileMs(0.99),
     waitP50Ms: waits.quantileMs(0.5),
     waitP99Ms: waits.quantileMs(0.99),
   };

@@ -1,11 +1,11 @@
 /** Samples the time until a group grants, refuses or queues a lock request. Requests that are not sampled read no clock. */
-import { countDuration, noDurations } from "../base/duration-counts.ts";
+import { Histogram, LATENCY_BUCKETS } from "../base/histogram.ts";
 import type { Clock } from "../base/ports.ts";
 import { wrapSink, type ReplySink } from "../group/request.ts";
 import type { Operation } from "../machine/operation.ts";
 
 export class AcquireTimer {
-  readonly times = noDurations();
+  readonly times = new Histogram(LATENCY_BUCKETS);
   /** Set this to time the next lock request. */
   isDue = false;
 
@@ -15,7 +15,7 @@ export class AcquireTimer {
     this.isDue = false;
     const startMs = clock.monotonicMs();
     return wrapSink(sink, (reply) => {
-      countDuration(this.times, clock.monotonicMs() - startMs);
+      this.times.record(clock.monotonicMs() - startMs);
       sink.resolve(reply);
     });
   }

@@ -1,4 +1,5 @@
 /** Counts the samples of the log entries that this node has proposed, by database and name pattern. */
+import { Histogram, LOCK_BUCKETS } from "../base/histogram.ts";
 import type { Millis } from "../base/ids.ts";
 import type { LockSample, SampleKind } from "../machine/locks/lock-samples.ts";
 import { LockSamples } from "../machine/locks/lock-samples.ts";
@@ -7,7 +8,6 @@ import { SEEN } from "../machine/script/libraries/judgement.ts";
 import type { ContendedLock } from "./contended-lock.ts";
 import type { LockSource } from "./contended-locks.ts";
 import { ContendedLocks } from "./contended-locks.ts";
-import { TotalDurations } from "./durations.ts";
 import { ExpiredHolds } from "./expired-holds.ts";
 import { FinishedHolds } from "./finished-holds.ts";
 import { isLateDelete, rememberClient, weigh } from "./late-deletes.ts";
@@ -25,8 +25,9 @@ const LATE_WEIGHT = 32;
 export class LockCollector {
   /** The state machines of all groups fill this buffer. Call {@link collect} after each slice. */
   readonly samples = new LockSamples();
-  readonly waits = new TotalDurations();
-  readonly holds = new TotalDurations();
+  /** The durations of all locks since the node started. */
+  readonly waits = new Histogram(LOCK_BUCKETS);
+  readonly holds = new Histogram(LOCK_BUCKETS);
   contended = new ContendedLocks();
   readonly #onError: (thrown: unknown) => void;
   readonly #configured: readonly string[];

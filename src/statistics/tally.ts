@@ -1,7 +1,7 @@
 /** The counts of one pattern over one period. Nodes exchange them as JSON, so fields may be added but never renamed. */
+import type { HistogramData } from "../base/histogram.ts";
+import { Histogram, LOCK_BUCKETS } from "../base/histogram.ts";
 import type { Millis } from "../base/ids.ts";
-import type { DurationData } from "./durations.ts";
-import { Durations } from "./durations.ts";
 
 export const COUNTS = [
   "grants",
@@ -21,8 +21,8 @@ export const COUNTS = [
 export type Counts = Record<(typeof COUNTS)[number], number>;
 
 export interface TallyData extends Readonly<Counts> {
-  readonly holds: DurationData;
-  readonly waits: DurationData;
+  readonly holds: HistogramData;
+  readonly waits: HistogramData;
   readonly leaseMs: Millis;
   readonly leaseVotes: number;
   /** Release 0.15 leaves this out. */
@@ -45,8 +45,8 @@ export class Tally implements TallyData {
   late = 0;
   timedOut = 0;
   deadlocked = 0;
-  readonly holds = new Durations();
-  readonly waits = new Durations();
+  readonly holds = new Histogram(LOCK_BUCKETS);
+  readonly waits = new Histogram(LOCK_BUCKETS);
   /** The usual lease, found by a Boyer-Moore majority vote, or 0. */
   leaseMs: Millis = 0;
   leaseVotes = 0;

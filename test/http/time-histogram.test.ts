@@ -23,7 +23,7 @@ suite("http/time-histogram", (test) => {
             ...{ ...about, buckets: bounds, labelNames: ["command"], registers: [other] },
           });
           for (const [command, time] of observed) {
-            histogram.of(command).add(time);
+            histogram.of(command).record(time);
             oracle.observe({ command }, time);
           }
           assert.is(await own.metrics(), await other.metrics());
@@ -34,7 +34,7 @@ suite("http/time-histogram", (test) => {
 
   test("without a label there is one row of buckets", async () => {
     const registry = new Registry();
-    new TimeHistogram(registry, { ...about, bounds }).of().add(0.5);
+    new TimeHistogram(registry, { ...about, bounds }).of().record(0.5);
     assert.match(await registry.metrics(), '\nseconds_bucket{le="1"} 1\n');
     assert.match(await registry.metrics(), "\nseconds_count 1\n");
   });

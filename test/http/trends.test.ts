@@ -1,23 +1,19 @@
 /** The last hour of activity: how the reports of nodes are combined, and how long points are kept. */
 import * as assert from "uvu/assert";
-import { countDuration, noDurations, quantileMs } from "../../src/base/duration-counts.ts";
+import type { Buckets } from "../../src/base/histogram.ts";
+import { Histogram, LATENCY_BUCKETS, LOCK_BUCKETS } from "../../src/base/histogram.ts";
 import type { NodeActivity } from "../../src/cluster/status/activity.ts";
 import { Trends } from "../../src/http/trends.ts";
-import { Durations } from "../../src/statistics/durations.ts";
 import { fakeServer } from "../commands/fakes.ts";
 import { suite } from "../support/suite.ts";
 
-function times(...all: number[]): number[] {
-  const counts = noDurations();
-  for (const ms of all) countDuration(counts, ms);
-  return counts;
+function histogramOf(buckets: Buckets, ...all: number[]): Histogram {
+  const histogram = new Histogram(buckets);
+  for (const ms of all) histogram.record(ms);
+  return histogram;
 }
 
-function waits(...all: number[]): number[] {
-  const durations = new Durations();
-  for (const ms of all) durations.record(ms);
-  return durations.counts;
-}
+const waits = (...all: number[]): number[] => histogramOf(LOCK_BUCKETS, ...all).counts;
 
 const IDLE: NodeActivity = {
   boot: 1,
@@ -43,10 +39,10 @@ function pointOf(...nodes: Partial<NodeActivity>[][]): Trends["cluster"][number]
 suite("http/trends", (test) => {
   test("a quantile is within 20% of the true duration", () => {
     for (let ms = 0.5; ms < 10_000_000; ms *= 1.07) {
-      const ratio = (quantileMs(times(0, ms, Infinity), 0.5) ?? 0) / ms;
+      const ratio = (histogramOf(LATENCY_BUCKETS, 0, ms, Infinity).quantileMs(0.5) ?? 0) / ms;
       assert.ok(ratio > 0.8 && ratio < 1.2, `${ms} ms`);
     }
-    assert.is(quantileMs(times(), 0.99), null);
+    assert.is(histogramOf(LATENCY_BUCKETS).quantileMs(0.99), null);
   });
 
   test("rates are added by each node's own clock, and quantiles cover only the interval", () => {

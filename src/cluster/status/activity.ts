@@ -31,8 +31,9 @@ export interface NodeActivity extends ClientCounts {
   /** The node's own monotonic time. */
   readonly atMs: Millis;
   readonly stateBytes: number;
+  /** The counts of `LATENCY_BUCKETS`. */
   readonly acquireTimes: readonly number[];
-  /** The counts of `Durations`. */
+  /** The counts of `LOCK_BUCKETS`. */
   readonly waits: readonly number[];
 }
 
@@ -65,7 +66,7 @@ export class ActivityMeter {
       boot,
       atMs: Math.round(clock.monotonicMs()),
       stateBytes,
-      acquireTimes: this.timer.times,
+      acquireTimes: this.timer.times.counts,
       waits: lockCollector?.waits.counts ?? [],
     } satisfies NodeActivity);
   }
