@@ -17,6 +17,7 @@ const LEASE_MS = { healthy: 60_000, overrun: 1_000, crash: 600_000, renewed: -1 
 const ATTEMPTS_AFTER_CRASH = 8;
 /** A key that expires sooner than this after the crash serves no lock. Redisson's results of releases are an example. */
 const LASTING_MS = 120_000;
+const LINGER_MS = 5_100;
 const AT_ONCE = 3;
 
 class Worker {
@@ -75,7 +76,7 @@ class Director {
       if (renews && hasWatchdog) await this.#awaitRenewal(holder);
       else if (renews) await this.#order(holder, "renew", id, leaseMs, "true", "none");
       await this.#order(holder, "release", id, leaseMs, "true");
-      if (lingers) await sleep(1_100);
+      if (lingers) await sleep(LINGER_MS);
     }
     if (!hasNoLease) {
       this.scene = "overrun";
@@ -83,7 +84,7 @@ class Director {
       await sleep(1.5 * LEASE_MS.overrun);
       await this.#order(b, "acquire", 4, LEASE_MS.healthy, "true");
       for (const worker of [a, b]) await this.#order(worker, "release", 4, 0, "true", "false");
-      if (lingers) await sleep(1_100);
+      if (lingers) await sleep(LINGER_MS);
     }
     this.scene = "crash";
     await this.#order(a, "acquire", 5, LEASE_MS.crash, "true");

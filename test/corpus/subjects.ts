@@ -12,7 +12,7 @@ export interface Traits {
   /** The library renews in the background, if the lease is -1. */
   readonly hasWatchdog?: true;
   readonly hasNoLease?: true;
-  /** The lock stays taken for a second, even if it is released earlier. */
+  /** The lock stays taken for five seconds, even if it is released earlier. */
   readonly lingers?: true;
   /** Waiters are stored in keys, so the recording ends with a waiter. */
   readonly hasQueue?: true;
@@ -39,7 +39,7 @@ function library(
   kinds: Readonly<Record<string, Traits>>,
 ): Subject[] {
   const nameOf = (kind: string): string =>
-    `${name} ${tag} ${kind}`.toLowerCase().replaceAll(/[^a-z\d.]+/g, "-");
+    `${name} ${tag} ${kind}`.toLowerCase().replaceAll(/[^a-z\d]+/g, "-");
   return Object.entries(kinds).map(([kind, traits]) => ({
     ...{ ...traits, library: name, version, licence, kind, toolchain },
     ...{ name: nameOf(kind), rivalName: nameOf(traits.rival ?? kind) },

@@ -19,6 +19,9 @@ import org.redisson.config.Config;
 
 /** The Java subjects of the corpus: `Worker NAME PORT`. See ../README.md for the protocol. */
 public final class Worker {
+  /** ShedLock's `lockAtLeastFor`. The recorder waits for that long after each release. */
+  private static final Duration AT_LEAST = Duration.ofSeconds(5);
+
   /** `renew` is null if the application cannot renew. */
   private record Hold(Callable<?> renew, Callable<?> release) {}
 
@@ -58,12 +61,12 @@ public final class Worker {
   }
 
   private static Subject open(String name, Servers servers) {
-    if (name.startsWith("redisson-")) return redisson(name.replaceAll("^redisson-([\\d.]+-)?", ""), servers);
+    if (name.startsWith("redisson-")) return redisson(name.replaceAll("^redisson-(\\d+-)*", ""), servers);
     return switch (name) {
       case "shedlock-lock" -> shedLock(servers, false, Duration.ZERO);
       case "shedlock-lock-with-safeupdate" -> shedLock(servers, true, Duration.ZERO);
-      case "shedlock-lock-with-lockatleastfor" -> shedLock(servers, false, Duration.ofSeconds(1));
-      case "shedlock-lock-with-both-options" -> shedLock(servers, true, Duration.ofSeconds(1));
+      case "shedlock-lock-with-lockatleastfor" -> shedLock(servers, false, AT_LEAST);
+      case "shedlock-lock-with-both-options" -> shedLock(servers, true, AT_LEAST);
       case "spring-integration-spin-lock" -> of(new SpringService(servers), "registry that asks again");
       case "spring-integration-pub-sub-lock" -> of(new SpringService(servers), "registry that subscribes");
       case "jedis-lock" -> of(TokenService.jedis(servers), "key with a token");
@@ -80,10 +83,11 @@ public final class Worker {
     };
   }
 
-  private static Subject shedLock(Servers servers, boolean isSafe, Duration atLeast) {
+  private static Subject shedLock(Servers servers, boolean isSafe, Duration least) {
     var provider = new RedisLockProvider.Builder(SpringService.connect(servers)).safeUpdate(isSafe).build();
     return (name, leaseMs) -> {
       Duration lease = Duration.ofMillis(leaseMs);
+      Duration atLeast = lease.compareTo(least) < 0 ? Duration.ZERO : least;
       SimpleLock[] lock = {provider.lock(new LockConfiguration(Instant.now(), name, lease, atLeast)).orElse(null)};
       if (lock[0] == null) return null;
       return new Hold(
