@@ -26,9 +26,10 @@ const FALSE_ALARM_MS: Millis = 1_000;
 const CALM_MS: Millis = 30_000;
 
 /**
- * After an election, the nodes find the new leader at slightly different times. A shorter lead is no reason to switch.
+ * After an election, the nodes find the new leader at different times, above all if one is busy. A shorter lead is no
+ * reason to switch.
  */
-const LEAD_MS: Millis = 75;
+const LEAD_MS = { usual: 75, busy: 1_000 };
 
 export type Trouble = "silent" | "stalled" | "unready";
 
@@ -94,7 +95,8 @@ export class Judge {
     }
     const sinceMs = this.#behindSinceMs.get(link) ?? nowMs;
     this.#behindSinceMs.set(link, sinceMs);
-    return link.heardAtMs - sinceMs >= LEAD_MS ? working : null;
+    const isBusy = nowMs - busyUntilMs < this.#patienceMs(link);
+    return link.heardAtMs - sinceMs >= LEAD_MS[isBusy ? "busy" : "usual"] ? working : null;
   }
 
   left(link: AnyLink, nowMs: Millis): void {

@@ -148,6 +148,23 @@ suite("agent: switching", (test) => {
     assert.is.not(agent.node, node);
   });
 
+  test("a node gets a second to find the new leader while another node is busy", () => {
+    const { cluster, agent } = started();
+    const { node } = agent;
+    const pass = (forMs: number): void => {
+      for (let ms = 0; ms < forMs; ms += 100) {
+        cluster.nodes.find((other) => other !== node)?.reportBusy(1);
+        cluster.pass(100);
+      }
+    };
+    node.become({ state: "unready" });
+    pass(800);
+    assert.is(agent.node, node);
+
+    pass(2_000);
+    assert.is.not(agent.node, node);
+  });
+
   test("a node gets time to resume many streams, but only that once", () => {
     const scene = started();
     const { cluster, agent } = scene;
