@@ -29,6 +29,9 @@ const CLAIMS_MAX = 65_536;
 /** A renewal that waits in the network cannot be read, so all connections together may buffer this much beyond their limit. */
 export const EXTRA_INPUT_BYTES = 8 * 1024 * 1024;
 
+/** A connection with less input is far from its limit. */
+const LENDING_FROM_BYTES = 4 * 1024;
+
 /** The extensions that a tenant may have in flight. They bypass the fair queue. */
 export const EXTENSIONS_MAX = 256;
 
@@ -97,10 +100,12 @@ export class LookAhead {
 
   #check(sinceMs: Millis): void {
     this.#isScheduled = false;
+    // Thousands of connections may wait with one command each, and reading that once is enough.
     const late: [Connection, Watch][] = [];
+    const borrowers: Connection[] = [];
     for (const [connection, watch] of this.#watched) {
       const { input, session } = connection;
-      const { waitingFrom } = input;
+      const { waitingFrom, unparsedBytes } = input;
       const isLate = (waitingFrom ?? Infinity) < watch.receivedBytes;
       watch.receivedBytes = session.inputBytes;
       // An extension would abort the transaction that follows a WATCH.
@@ -110,15 +115,17 @@ export class LookAhead {
         session.watched === null &&
         this.#host.mayWrite(connection)
       ) {
-        late.push([connection, watch]);
+        const unreadFrom = unparsedBytes > 0 ? session.inputBytes : (waitingFrom ?? 0) + 1;
+        if (watch.readThrough < unreadFrom || watch.claims.size > 0) late.push([connection, watch]);
+        if (unparsedBytes >= LENDING_FROM_BYTES) borrowers.push(connection);
         continue;
       }
       input.stopPeeking();
       watch.readThrough = 0;
-      watch.claims.clear();
+      if (watch.claims.size > 0) watch.claims.clear();
       if (waitingFrom === null) this.#watched.delete(connection);
     }
-    this.#lendInput(late.map(([connection]) => connection));
+    this.#lendInput(borrowers);
     this.#readInTurns(late, sinceMs);
     for (const [connection, watch] of late) this.#extend(connection, watch);
     if (this.#watched.size > 0) this.#schedule();
