@@ -38,6 +38,7 @@ import type { RoutedSink } from "../router/lane.ts";
 import type { Router } from "../router/router.ts";
 import type { Routes } from "../router/routes.ts";
 import { NO_GROUP } from "../router/routes.ts";
+import type { GatedTraffic } from "./admission/gates.ts";
 import { Gates } from "./admission/gates.ts";
 import { Request } from "./admission/request.ts";
 import { audited, describeAction } from "./diagnostics/audit.ts";
@@ -54,7 +55,6 @@ import type { NxWaits } from "./locks/nx-waits.ts";
 import { guarded, planAfterFailure } from "./connections/request-failure.ts";
 import type { PubSub } from "./messages/pubsub.ts";
 import type { Counters } from "./diagnostics/statistics.ts";
-import type { TenantTraffic } from "./admission/tenant-traffic.ts";
 import type { Tracking } from "./messages/tracking.ts";
 
 /** Replaces the plan of a command whose client has already disconnected, see `StaleInput`. */
@@ -97,7 +97,7 @@ export class Dispatcher {
     readonly port: ServerPort;
     readonly pubsub: PubSub;
     readonly tracking: Tracking;
-    readonly traffic: Pick<TenantTraffic, "rate" | "queue">;
+    readonly traffic: GatedTraffic;
     readonly locks: LockPlans;
     readonly nxWaits: NxWaits;
     readonly counters: Counters;

@@ -212,6 +212,7 @@ export class CommandQueue {
     }
     const running = { command, window, estimateMs, startedAtMs: nowMs, isFirst };
     window.add(command.flow, estimateMs);
+    command.flow.commandStarts(nowMs);
     this.#running.add(running);
     return {
       finish: (replyBytes) => {
@@ -307,7 +308,7 @@ export class CommandQueue {
     const waiting = window.queue.next(
       (one) => one.waiter.isGone() || mayGoOn(one) || one.waiter.isOverdue(nowMs),
     );
-    if (waiting === undefined) return false;
+    if (waiting === undefined) return this.#shedNext(window, nowMs);
     const { command, waiter } = waiting;
     const { flow } = command;
     const estimateMs = this.#estimates.of(command);
@@ -319,11 +320,27 @@ export class CommandQueue {
       target.queue.push(flow, waiting, waiter.isUrgent);
       return true;
     }
-    flow.queued -= 1;
-    flow.waitedMs += Math.max(0, nowMs - waiting.sinceMs);
-    waiter.dequeued(target === null ? null : this.#start(command, window, estimateMs, nowMs));
+    const started = target === null ? null : this.#start(command, window, estimateMs, nowMs);
+    dequeue(waiting, started, nowMs);
     return true;
   }
+
+  /** A steady flow of releases must not keep overdue commands, and the renewals on their connections, from leaving. */
+  #shedNext({ queue }: Window, nowMs: Millis): boolean {
+    const waiting = queue.takeBehindUrgent(({ waiter }) => waiter.isOverdue(nowMs));
+    if (waiting !== undefined) dequeue(waiting, null, nowMs);
+    return waiting !== undefined;
+  }
+}
+
+function dequeue(
+  { command: { flow }, waiter, sinceMs }: Waiting,
+  started: StartedCommand | null,
+  nowMs: Millis,
+): void {
+  flow.queued -= 1;
+  flow.waitedMs += Math.max(0, nowMs - sinceMs);
+  waiter.dequeued(started);
 }
 
 function mayRunLong({ isScript, kind }: Command): boolean {

@@ -73,6 +73,19 @@ export class FairQueue<Flow, Item> {
     return next;
   }
 
+  /** Removes and returns an item that directly follows its flow's urgent ones, if `mayLeave` is true for it. */
+  takeBehindUrgent(mayLeave: (item: Item) => boolean): Item | undefined {
+    for (const backlog of this.#backlogs.values()) {
+      const { lastUrgent } = backlog;
+      const link = lastUrgent?.next ?? null;
+      if (lastUrgent === null || link === null || !mayLeave(link.item)) continue;
+      lastUrgent.next = link.next;
+      if (link.next === null) backlog.tail = lastUrgent;
+      return link.item;
+    }
+    return undefined;
+  }
+
   /** Call this for the work on a flow's first item, before {@link shift}. */
   charge(flow: Flow, cost: number): void {
     this.#tags.set(flow, (this.#tags.get(flow) ?? 0) + cost);

@@ -1,5 +1,6 @@
 /** The flows of this node, which are the tenants and the users without a tenant, and what its peers report of theirs. */
 import type { Millis } from "../../base/ids.ts";
+import { DEEP_PIPELINES_MAX, WAIT_MS_MAX } from "./overload.ts";
 import type { FlowLoad, FlowStatistics } from "../../commands/statistics.ts";
 
 /** How long a command, a measurement or a peer's report counts. A client that only holds a lock renews it about this often. */
@@ -29,10 +30,27 @@ export class Flow implements FlowStatistics {
   readonly id: FlowId;
   /** Identifies the flow in reports. */
   readonly label: string;
+  /** About the number of commands that started in the {@link WAIT_MS_MAX} before `#startedAtMs`. */
+  #started = 0;
+  #startedAtMs: Millis = 0;
 
   constructor(id: FlowId) {
     this.id = id;
     this.label = typeof id === "number" ? String(id) : `@${encodeURIComponent(id)}`;
+  }
+
+  commandStarts(nowMs: Millis): void {
+    this.#started = this.#startedBefore(nowMs) + 1;
+    this.#startedAtMs = Math.max(nowMs, this.#startedAtMs);
+  }
+
+  /** True if a further command would reach the age limit before its turn. */
+  isFull(nowMs: Millis): boolean {
+    return this.queued > Math.max(this.#startedBefore(nowMs), 2 * DEEP_PIPELINES_MAX);
+  }
+
+  #startedBefore(nowMs: Millis): number {
+    return this.#started * Math.exp(Math.min(0, this.#startedAtMs - nowMs) / WAIT_MS_MAX);
   }
 }
 

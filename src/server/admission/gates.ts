@@ -23,6 +23,8 @@ const RECORDED_PLANS: ReadonlySet<Plan["kind"]> = new Set([
 
 const IN_ORDER: Hold = { kind: "hold", isInOrder: true, until: (resume) => resume("restart") };
 
+export type GatedTraffic = Pick<TenantTraffic, "rate" | "queue" | "isFull">;
+
 interface Listener {
   /** Called for a request that was held, once it has passed all gates. */
   start(request: Request): void;
@@ -37,7 +39,7 @@ export class Gates {
   readonly #checks: ((currentGroups: readonly GroupId[]) => void)[] = [];
   #isChecking = false;
 
-  constructor(node: NodeCore, traffic: Pick<TenantTraffic, "rate" | "queue">, listener: Listener) {
+  constructor(node: NodeCore, traffic: GatedTraffic, listener: Listener) {
     this.#node = node;
     this.#listener = listener;
     const isUrgent = (request: Request): boolean =>
@@ -49,7 +51,7 @@ export class Gates {
         : traffic.queue(request, isUrgent);
     this.#table = [
       ({ plan }) => (node.health.refusesRequests ? refusal(plan, DEGRADED, SHED_PLANS) : null),
-      (request) => this.#ageLimit(request),
+      (request) => this.#ageLimit(request, traffic),
       (request) => traffic.rate(request),
       queue,
       (request) => (node.history.gate.isClosed ? this.#history(request) : null),
@@ -90,10 +92,13 @@ export class Gates {
   }
 
   /** Refuses an overdue command that has found no room, and those behind it, unless they may renew or release a lock. */
-  #ageLimit(request: Request): Verdict {
+  #ageLimit(request: Request, traffic: GatedTraffic): Verdict {
     const { plan, connection } = request;
-    connection.input.usesLocks ||= mayUseLock(plan, connection.session);
-    const { overdue } = connection.input;
+    const { input } = connection;
+    input.usesLocks ||= mayUseLock(plan, connection.session);
+    // A refusal after a wait in the fair queue costs twice as much.
+    if (input.usesLocks && !request.wasHeld && traffic.isFull(request)) input.shedCurrent();
+    const { overdue } = input;
     if (overdue === null || request.isExempt) return null;
     overdue.isShedding ||= request.wasHeld;
     if (!overdue.isShedding) return null;

@@ -25,7 +25,7 @@ export const SETTLE_MS: Millis = 3_000;
 export const DEEP_PIPELINES_MAX = 32;
 
 /** Input that arrives within this time is one part, which counts from its first byte. */
-const PART_MS: Millis = WAIT_MS_MAX / 2;
+export const PART_MS: Millis = WAIT_MS_MAX / 2;
 
 /** The input of one connection that has waited too long. */
 export interface OverdueInput {
@@ -90,6 +90,14 @@ export class Overload {
     const backlog = this.#backlogs.get(tenant) ?? new Backlog();
     this.#backlogs.set(tenant, backlog);
     return backlog;
+  }
+
+  /** Extends the overload of a tenant. Returns false if it has none. */
+  extend(tenant: number, nowMs: Millis): boolean {
+    const backlog = this.backlogOf(tenant);
+    if (nowMs >= backlog.overloadedUntilMs) return false;
+    this.declare(backlog, nowMs);
+    return true;
   }
 
   /** Begins or extends a tenant's overload. After a failover, only an overload that it has interrupted continues. */

@@ -141,6 +141,13 @@ export class TenantTraffic implements TenantMeter {
     return { kind: "hold", until, isQueued: !this.#commands.takesTurns(command) };
   }
 
+  /** True in an overload if the request's flow has more commands waiting than it can start within the age limit. */
+  isFull(request: Request): boolean {
+    const { session, input } = request.connection;
+    if (this.#ports.overload?.isOn(input.chunkAtMs) !== true) return false;
+    return this.#flowOf(request, tenantOf(session.db)).isFull(input.chunkAtMs);
+  }
+
   /** Call this when connections may run commands again after a pause of the process. */
   resume(): void {
     this.#commands.serve();

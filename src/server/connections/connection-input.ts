@@ -20,7 +20,7 @@ import type { HeavyTotal } from "../admission/heavy-window.ts";
 import { HeavyWindow } from "../admission/heavy-window.ts";
 import type { Intake, Pipeline } from "../admission/intake.ts";
 import type { OverdueInput } from "../admission/overload.ts";
-import { InputLag, STANDING_MS } from "../admission/overload.ts";
+import { InputLag, PART_MS, STANDING_MS } from "../admission/overload.ts";
 import type { PendingReply } from "./reply-queue.ts";
 import type { ClientSession } from "./session.ts";
 import type { Counters } from "../diagnostics/statistics.ts";
@@ -215,6 +215,18 @@ export class ConnectionInput<Owner extends InputOwner> implements Pipeline {
   /** Marks the input that has waited too long, unless the next command is already marked. */
   markOverdue(nowMs: Millis): void {
     if (!this.isNextOverdue) this.#overdue = this.#lag?.overdue(nowMs) ?? this.#overdue;
+  }
+
+  /** Treats the last decoded command as overdue, if its tenant is overloaded. */
+  shedCurrent(): void {
+    const tenant = tenantOf(this.#owner.session.db);
+    if (!this.#host.intake.overload.extend(tenant, this.chunkAtMs)) return;
+    this.#overdue = this.overdue ?? {
+      through: this.#offset,
+      isShedding: true,
+      currentGroups: null,
+    };
+    this.#overdue.isShedding = true;
   }
 
   /** How long the gates have delayed the connection's pipeline, or null if they do not delay its current command. */
@@ -473,7 +485,7 @@ export class ConnectionInput<Owner extends InputOwner> implements Pipeline {
       this.#fork = null;
     this.#fork?.feed(Buffer.from(chunk));
     this.#decoder.feed(chunk);
-    if (linkMs > 0)
+    if (linkMs >= PART_MS)
       this.#beginLag().arrived(this.#owner.session.inputBytes, false, this.chunkAtMs, linkMs);
     if (this.#yieldsToInput) this.blocker?.interrupt(null);
     if ((this.pausedBy & PAUSE.backPressure) === 0) {

@@ -19,6 +19,20 @@ suite("server/fair-queue", (test) => {
     assert.equal([take(queue), take(queue), take(queue), take(queue)], ["W", "b", "c", undefined]);
   });
 
+  test("items can leave from behind the urgent ones, which keep their places", () => {
+    const queue = new FairQueue<string, string>();
+    queue.push("flow", "old");
+    queue.push("flow", "urgent", true);
+    const take = (): string | undefined => queue.takeBehindUrgent((item) => item !== "new");
+    assert.equal([take(), take()], ["old", undefined]);
+    queue.push("flow", "new");
+    assert.is(take(), undefined);
+
+    assert.is(queue.next(), "urgent");
+    queue.shift("flow");
+    assert.is(queue.next(), "new");
+  });
+
   test("an endless series of urgent items does not starve the others", () => {
     const queue = new FairQueue<number, string>();
     queue.push(0, "ordinary");

@@ -573,6 +573,24 @@ suite("server/admission/overload", (test) => {
     assert.ok(stage.started < others.length * INTAKE_COMMANDS_MAX, "pipelines are still waiting");
   });
 
+  test("in an overload, acquisitions beyond a quarter of a second of work are refused without a wait", async () => {
+    const { stage, clients } = busyTenant(3_000);
+    while (count(clients, REJECTED) === 0) await offer(stage, clients, 3);
+    for (let round = 0; round < 20; round += 1) await offer(stage, clients, 3);
+    const [flow] = stage.server.traffic.flows.all();
+    const before = { started: stage.started, refused: count(clients, REJECTED) };
+    for (let round = 0; round < 20; round += 1) {
+      await offer(stage, clients, 3);
+      assert.ok((flow?.queued ?? Infinity) <= 300, `${flow?.queued} commands wait`);
+    }
+
+    assert.is(stage.started - before.started, 20 * stage.capacity);
+    assert.ok(count(clients, REJECTED) - before.refused >= 1_900);
+    clients.at(-1)?.send(RENEW, 1);
+    await stage.drain(clients, 50);
+    assert.ok(stage.owners.includes("holder"));
+  });
+
   test("clients that wait for each reply share the time of an iteration on a slow node", async () => {
     const stage = new Stage();
     stage.commandMs = 1;
