@@ -94,6 +94,8 @@ export async function measureFleet(
     };
     periods.push(period);
     run.progress(fleetCells(period).join(" | "));
+    for (const [index, agent] of agents.entries())
+      for (const message of agent.switches.slice(before[index])) run.progress(message);
     return period;
   };
 
