@@ -7,7 +7,7 @@
  * calls. Changing the meaning of a rule, or the categories of an existing command, therefore needs a new
  * feature level.
  */
-import { matchesGlob } from "../../machine/keyspace/glob.ts";
+import { covers, matchesGlob } from "../../machine/keyspace/glob.ts";
 import { categoriesOf } from "../redis/command-info.ts";
 import { findKeys } from "../command-keys.ts";
 import type { RuleFault } from "../error-replies.ts";
@@ -259,14 +259,6 @@ export class Access implements SessionAccess {
         (reads || !isRead) && (writes || !isWritten) && matchesGlob(glob, key),
     );
   }
-}
-
-/**
- * True if the rule `glob` covers every key that matches `pattern`: the two are equal, or `pattern` extends a
- * prefix rule such as `orders:*`.
- */
-function covers(glob: string, pattern: string): boolean {
-  return glob === pattern || (/^[^*?[\\]*\*$/.test(glob) && pattern.startsWith(glob.slice(0, -1)));
 }
 
 const READ_AND_WRITTEN = ["access", "update"];

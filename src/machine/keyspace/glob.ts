@@ -145,7 +145,7 @@ function matchClass(pattern: string, start: number, code: number): number {
 }
 
 /** A class, an escaped byte, a series of stars or any other byte of a pattern. */
-const TOKEN = /\[\^?(?:\\.|[^\]]-.|[^\]])*\]?|\\.|\*+|./gs;
+export const GLOB_TOKEN = /\[\^?(?:\\.|[^\]]-.|[^\]])*\]?|\\.|\*+|./gs;
 
 const ROW = 256;
 const ACCEPTED = 1;
@@ -164,7 +164,9 @@ let textBytes = new Uint8Array(0);
 
 function tableOf(pattern: string): Table {
   if (lastTable?.pattern === pattern) return lastTable;
-  const rows = new Map(Array.from(pattern.matchAll(TOKEN), ({ index }, n) => [index, n * ROW]));
+  const rows = new Map(
+    Array.from(pattern.matchAll(GLOB_TOKEN), ({ index }, n) => [index, n * ROW]),
+  );
   const cells = new Uint8Array(ROW * (rows.size + 1));
   for (const [at, row] of rows) {
     const token = tokenAt(pattern, at);
@@ -220,4 +222,12 @@ function continueWithTable(
 export function requiredText(pattern: string): string {
   const [plain = ""] = pattern.split(/[[\\]/, 1);
   return plain.split(/[*?]/).reduce((best, part) => (part.length > best.length ? part : best));
+}
+
+/**
+ * True if the ACL rule `glob` covers every key that matches `pattern`: the two are equal, or `pattern` extends a
+ * prefix rule such as `orders:*`.
+ */
+export function covers(glob: string, pattern: string): boolean {
+  return glob === pattern || (/^[^*?[\\]*\*$/.test(glob) && pattern.startsWith(glob.slice(0, -1)));
 }
