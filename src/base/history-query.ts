@@ -56,9 +56,15 @@ export interface CurrentHold {
   readonly grantedByMs: WallMillis;
 }
 
+const DIGEST = /^((?:hmac|sha256):[0-9a-f]{12})[0-9a-f]{52}$/;
+
+export function isDigest(owner: string): boolean {
+  return DIGEST.test(owner);
+}
+
 /** Shortens an owner's digest for display. Names stay unchanged. */
 export function briefOwner(owner: string): string {
-  return owner.replace(/^((?:hmac|sha256):[0-9a-f]{12})[0-9a-f]{52}$/, "$1…");
+  return owner.replace(DIGEST, "$1…");
 }
 
 /** True if the two holds cannot have existed at the same time. */
@@ -75,6 +81,8 @@ export interface HistoryQuestion {
   readonly db: number | undefined;
   readonly key: string | undefined;
   readonly owner: string | undefined;
+  /** Asks for the newest event of each lock whose name contains this text in any case, or matches it if it has a `*`. */
+  readonly search?: string | undefined;
   /** Keeps only these kinds among the events that the other filters return. */
   readonly kinds?: readonly HistoryKind[] | undefined;
   /** The queried period, including both ends. Null for no limit. */
@@ -110,6 +118,8 @@ export const HISTORY_WARNINGS = {
   "end-missing": "The end of a hold may have been lost, so it may have ended earlier",
   clock: "A clock went backwards, so trust the order of events and tokens rather than their times",
   "holds-truncated": "There are too many holds, and the earliest are left out",
+  "names-truncated":
+    "More names may match, so search for the beginning of a name, or for more of it",
   "waiters-truncated": "Requests that were queued before this time are left out",
 } as const;
 

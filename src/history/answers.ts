@@ -18,6 +18,7 @@ import { HISTORY_END_KINDS } from "../base/history-sink.ts";
 import type { WallMillis } from "../base/ids.ts";
 import { matchesGlob } from "../machine/keyspace/glob.ts";
 import { findClockStep, inOrder } from "./event-order.ts";
+import { findLocks } from "./name-search.ts";
 import { omissionWarnings } from "./omitted-holds.ts";
 import { ownerDigests } from "./owner-digest.ts";
 import type { Coverage, HistoryReader, Period } from "./postgres/reader.ts";
@@ -74,7 +75,8 @@ export async function answerQuestion(
   const predecessors = wants === "events" ? [] : await reader.predecessors(cluster);
   const digestsOf = (owner: string): string[] => ownerDigests(owner, secrets);
   const asked = { reader, period, question, predecessors, digestsOf };
-  const page = wants === "state" ? null : await readEvents(asked);
+  const readPage = question.search === undefined ? readEvents : readLocks;
+  const page = wants === "state" ? null : await readPage(asked);
   const held = wants === "events" || before !== undefined ? null : await readHolds(asked);
   const queue = wants === "state" ? await readWaiters(asked) : null;
 
@@ -240,6 +242,12 @@ async function readEvents(asked: Asked): Promise<Part<"events" | "cursor">> {
   const cursor = last === undefined ? null : `${last.timeMs}-${last.stream}-${last.sequence}`;
   const events = inOrder(page);
   return { events, cursor, warnings: clockWarnings(events) };
+}
+
+async function readLocks(asked: Asked): Promise<Part<"events" | "cursor">> {
+  const { events, isComplete } = await findLocks(asked);
+  const warnings = isComplete ? [] : [warning("names-truncated", null, null)];
+  return { events, cursor: null, warnings };
 }
 
 async function readHolds(asked: Asked): Promise<Part<"holds">> {

@@ -7,7 +7,8 @@ import { parseTime, QueryError, type TimeContext } from "./times.ts";
 export interface TypedQuery {
   readonly key?: string | undefined;
   readonly owner?: string | undefined;
-  /** True if the key and the owner are written as answers show them, with `\xNN` for a byte. */
+  readonly search?: string | undefined;
+  /** True if the key, the owner and the search are written as answers show them, with `\xNN` for a byte. */
   readonly escaped?: boolean | undefined;
   readonly from?: string | undefined;
   readonly to?: string | undefined;
@@ -41,7 +42,7 @@ export function historyCommand(query: TypedQuery, context: TimeContext): string[
   })) {
     if (value !== undefined) args.push(name, toBytes(String(value)));
   }
-  for (const name of ["key", "owner"] as const) {
+  for (const name of ["key", "owner", "search"] as const) {
     const text = query[name];
     if (text === undefined) continue;
     const bytes = query.escaped === true ? originalBytes(text) : toBytes(text);

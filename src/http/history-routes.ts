@@ -27,10 +27,15 @@ const schema = {
     properties: {
       key: text("Only this lock. Without a key or an owner, only notable events are returned."),
       owner: text("Only this owner"),
+      search: text(
+        "Returns the newest event of each lock whose name contains this text in any case, or matches it as a glob if it has a `*`",
+      ),
       kinds: text(
         "Only these kinds among those events, separated by commas, such as `broken,revoked`",
       ),
-      escaped: flag("The key and the owner are written as in responses, with `\\xNN` for a byte"),
+      escaped: flag(
+        "The key, the owner and the search are written as in responses, with `\\xNN` for a byte",
+      ),
       from: text("The start of the period, such as `2026-03-03T03:12Z`, `2h ago` or a Unix time"),
       to: text("The end of the period, which is included"),
       at: text("Returns the holds and waiters of `key` at this time, instead of events"),

@@ -1,11 +1,13 @@
 /** `paxlock history`, LOCK.HISTORY and the HTTP route, on a node whose PostgreSQL database the test fills. */
 import * as assert from "uvu/assert";
 import type { HistoryAnswer } from "../../src/base/history-query.ts";
+import { toBytes } from "../../src/config/values.ts";
 import { PostgresSink } from "../../src/history/postgres/sink.ts";
+import { storedText } from "../../src/history/stored-text.ts";
 import { readAnswer } from "../../src/history/typed-query.ts";
 import { runPaxlock, withPaxlock, type Paxlock } from "../support/paxlock-process.ts";
 import { freePort } from "../support/ports.ts";
-import { withPostgres } from "../support/postgres.ts";
+import { withPostgres, type Postgres } from "../support/postgres.ts";
 import type { RespClient } from "../support/resp-client.ts";
 import { suite } from "../support/suite.ts";
 import { until } from "../support/until.ts";
@@ -37,6 +39,7 @@ const EVENTS = [
   at(22, { kind: "expired", token: "7", db: 3 }),
   at(23, { kind: "admin", key: "", owner: "", mode: "", detail: "FLUSHALL", actor: BOB }),
   at(24, { key: "\xff\x1b[2J", kind: "rejected", owner: FORMULA, detail: 'a;=1,"b"' }),
+  at(24, { key: toBytes("École (1)+"), kind: "rejected" }),
   ...AWKWARD_TEXTS.map((key) => at(25, { key, kind: "rejected", owner: "awkward" })),
 ];
 
@@ -55,6 +58,43 @@ async function errorOf(client: RespClient, ...args: readonly (string | number)[]
 
 const codesOf = ({ warnings }: HistoryAnswer): string[] => warnings.map(({ code }) => code);
 const tokensOf = ({ events }: HistoryAnswer): unknown[] => events.map(({ token }) => token);
+
+/** Returns the locks that a search finds, each with its tenant or database. */
+async function namesOf(client: RespClient, ...args: readonly string[]): Promise<string[]> {
+  const { events } = await ask(client, "SEARCH", ...args.map(toBytes));
+  return events.map(({ key, tenant, db }) => `${key} ${tenant || db || ""}`.trim()).sort();
+}
+
+async function checkSearches(client: RespClient, postgres: Postgres): Promise<void> {
+  assert.equal(await namesOf(client, "OB"), ["job", "job 3", "job shop"]);
+  assert.equal(await namesOf(client, "job", "DB", "3"), ["job 3"]);
+  assert.equal(await namesOf(client, "job", "TENANT", "shop"), ["job shop"]);
+  assert.equal(await namesOf(client, "éCOLE (1)"), ["École (1)+"]);
+  assert.equal(await namesOf(client, "s[j-l]?w*d"), ["skewed"]);
+  for (const search of ["S*", "s*w", "j.b", "j_b", "***=j", "[("])
+    assert.equal(await namesOf(client, search), [], search);
+  assert.equal(tokensOf(await ask(client, "SEARCH", "skew")), ["3"]);
+  for (const key of AWKWARD_TEXTS.filter((text) => !text.includes("*"))) {
+    const { events } = await ask(client, "SEARCH", key);
+    assert.ok(
+      events.some((event) => event.key === storedText(key)),
+      key.slice(0, 50),
+    );
+  }
+  const cut = await ask(client, "SEARCH", "job", "COUNT", 2);
+  assert.equal([cut.events.length, codesOf(cut).includes("names-truncated")], [2, true]);
+  assert.match(await errorOf(client, "SEARCH", "j", "KEY", "job"), "cannot be combined");
+
+  // One busy lock fills several pages of the index, and 4,500 locks have more names than a search reads.
+  await postgres.query(`INSERT INTO paxlock.lock_events
+    SELECT time, sequence, version, cluster, stream, token, lease_ms, waited_ms, client, actor, db, 'rejected', tenant,
+      tenant_id, CASE WHEN n <= 4500 THEN 'crowd:skew:' || n ELSE 'busy' END, owner, mode, request, detail
+    FROM paxlock.lock_events, generate_series(1, 35000) AS n WHERE resource = 'secret'`);
+  const late = await ask(client, "SEARCH", "KEWED");
+  assert.equal([late.events.length, codesOf(late).includes("names-truncated")], [1, false]);
+  assert.ok((await namesOf(client, "SKEW")).includes("skewed"));
+  assert.ok(codesOf(await ask(client, "SEARCH", "*[z]")).includes("names-truncated"));
+}
 
 async function checkAnswers(client: RespClient): Promise<void> {
   const state = await ask(client, "KEY", "job", "AT", timeOf(3));
@@ -100,13 +140,19 @@ async function checkPermissions(node: Paxlock, admin: RespClient): Promise<void>
   assert.equal(tokensOf(await ask(admin, "KEY", "job", "TENANT", "shop")), ["6"]);
 
   const limited = await logIn("limited", "~job", "%W~secret", "+@read");
+  for (const search of ["", "*", "JO"]) assert.equal(await namesOf(limited, search), ["job"]);
+  assert.equal(await namesOf(limited, "secret"), []);
   assert.equal(await notable(limited), ["1"]);
   assert.equal((await ask(limited, "OWNER", "awkward")).events, []);
   const tenant = await logIn("clerk", "~*", "+@all", "tenant=shop");
   // Token 6 belongs to an earlier tenant with the same name.
   const earlier = await ask(tenant, "KEY", "job", "HOLDS");
   assert.equal([await notable(tenant), earlier.events, earlier.holds], [[], [], []]);
+  assert.equal(await namesOf(tenant, "*"), []);
   for (const [client, ...args] of [
+    [limited, "SEARCH", "job", "DB", "3"],
+    [limited, "SEARCH", "job", "TENANT", "shop"],
+    [tenant, "SEARCH", "job", "TENANT", ""],
     [limited, "KEY", "secret"],
     [limited, "KEY", "job", "DB", "3"],
     [limited, "TENANT", "shop"],
@@ -210,6 +256,8 @@ suite(
           await checkAnswers(client);
           await checkPermissions(node, client);
           await Promise.all([checkCommandLine(node), checkHttp(httpPort)]);
+
+          await checkSearches(client, postgres);
 
           await append(sink, "s", [at(30, { key: "open", token: "8" })]);
           await append(sink, "s", [at(40, { sequence: 100, kind: "rejected" })]);

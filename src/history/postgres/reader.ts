@@ -45,6 +45,29 @@ export interface EventQuery extends Period {
   readonly limit: number;
 }
 
+/** A position in the index of names. Both fields are stored text. */
+export interface StoredName {
+  readonly key: string;
+  readonly tenant: string;
+}
+
+export interface NameQuery extends Period {
+  readonly tenant: string | undefined;
+  /** The stored text with which the names begin. */
+  readonly prefix: string;
+  /** A regular expression for the stored text of the names. */
+  readonly expression: string;
+  /** The `next` of the previous page. */
+  readonly start: StoredName | undefined;
+}
+
+export interface NamePage {
+  /** The names may be those of other clusters. */
+  readonly names: readonly StoredName[];
+  /** Undefined on the last page. It can contain any tenant's key, so no client may receive it. */
+  readonly next: StoredName | undefined;
+}
+
 export interface Coverage {
   /** The history is complete from this time, apart from gaps. */
   readonly startMs: WallMillis;
@@ -86,6 +109,10 @@ const TO = "$3::timestamptz";
 const HOLD_COLUMNS =
   "tenant, db, resource, owner, mode, client, token, acquired_at, ended_at, status";
 
+const EVENT_COLUMNS = `${toMs("time")} AS "timeMs", kind, stream, sequence::float8, version::float8, tenant, db,
+  resource AS key, owner, token::text, mode, lease_ms::float8 AS "leaseMs", waited_ms::float8 AS "waitedMs", request,
+  detail, ${clientOf("e.client")} AS client, ${clientOf("e.actor")} AS actor`;
+
 const OF_LOCK = `resource = $4 AND tenant = $5 AND cluster = ${CLUSTER}
   AND ($6::smallint[] IS NULL OR db = ANY ($6)) AND ($7::text IS NULL OR owner = $7)
   AND ($9::text IS NULL OR tenant_id = $9)`;
@@ -123,6 +150,37 @@ const HOLDS = `
     ORDER BY ended_at DESC, token DESC LIMIT $8
   ) AS holds
   ORDER BY holds.token`;
+
+/** The index entries that one page of names examines, and the names that it returns. */
+const NAME_PAGE = { entries: 25_000, names: 200 } as const;
+
+/**
+ * Reads only the index, which does not have the cluster. The next page starts after the last name, so it skips the
+ * remaining events of a busy lock.
+ */
+const NAMES = `
+  WITH entries AS (
+    SELECT resource AS key, tenant FROM paxlock.lock_events
+    WHERE (resource, tenant) >= ($4, $5) AND resource < $6 AND time BETWEEN ${FROM} AND ${TO} AND $1::text IS NOT NULL
+    ORDER BY resource, tenant LIMIT ${NAME_PAGE.entries})
+  SELECT
+    (SELECT coalesce(json_agg(found), '[]') FROM (
+      SELECT DISTINCT key, tenant FROM entries WHERE ($7::text IS NULL OR tenant = $7) AND key ~ $8
+      ORDER BY key, tenant LIMIT ${NAME_PAGE.names}) AS found) AS names,
+    (SELECT to_json(entries) FROM entries ORDER BY key, tenant OFFSET ${NAME_PAGE.entries - 1}) AS last`;
+
+/** The index does not have the database, so the databases of a name are taken from this many of its newest events. */
+const EVENTS_PER_NAME = 100;
+
+const NEWEST_EVENTS = `
+  SELECT ${EVENT_COLUMNS} FROM unnest($4::text[], $5::text[]) AS names (key, tenant_name), LATERAL (
+    SELECT DISTINCT ON (db) * FROM (
+      SELECT * FROM paxlock.lock_events
+      WHERE resource = key AND tenant = tenant_name AND cluster = ${CLUSTER} AND time BETWEEN ${FROM} AND ${TO}
+        AND kind <> 'admin' AND ($6::smallint[] IS NULL OR db = ANY ($6)) AND ($7::text IS NULL OR tenant_id = $7)
+      ORDER BY time DESC LIMIT ${EVENTS_PER_NAME}) AS newest
+    ORDER BY db, time DESC, version DESC, sequence DESC) AS e
+  ORDER BY resource, tenant, db`;
 
 const GAPS_MAX = 100;
 
@@ -198,12 +256,43 @@ export class HistoryReader {
       conditions.push(`time <= ${time} AND (time, stream, sequence) < (${time}, ${position})`);
     }
     const statement = `
-      SELECT ${toMs("time")} AS "timeMs", kind, stream, sequence::float8, version::float8, tenant, db, resource AS key,
-        owner, token::text, mode, lease_ms::float8 AS "leaseMs", waited_ms::float8 AS "waitedMs", request, detail,
-        ${clientOf("e.client")} AS client, ${clientOf("e.actor")} AS actor
-      FROM paxlock.lock_events AS e WHERE ${conditions.join(" AND ")}
+      SELECT ${EVENT_COLUMNS} FROM paxlock.lock_events AS e WHERE ${conditions.join(" AND ")}
       ORDER BY time DESC, stream DESC, e.sequence DESC LIMIT ${bind(limit)}`;
     return this.#select(statement, query, values);
+  }
+
+  /** Returns the matching names among a limited number of index entries, in byte order. */
+  async names(query: NameQuery): Promise<NamePage> {
+    const { tenant, prefix, expression, start = { key: prefix, tenant: "" } } = query;
+    const [page] = await this.#select<{ names: StoredName[]; last: StoredName | null }>(
+      NAMES,
+      query,
+      [
+        start.key,
+        start.tenant,
+        `${prefix}\u{10ffff}`,
+        tenant === undefined ? null : storedText(tenant),
+        expression,
+      ],
+    );
+    const names = page?.names ?? [];
+    const last = names[NAME_PAGE.names - 1] ?? page?.last ?? undefined;
+    return { names, next: last && { key: last.key, tenant: `${last.tenant}\x01` } };
+  }
+
+  /** Returns the newest event of each name in each database, in order of name. */
+  async newestEvents(
+    query: Period & Pick<EventQuery, "db">,
+    names: readonly StoredName[],
+  ): Promise<StoredEvent[]> {
+    const { db, tenantId } = query;
+    if (names.length === 0) return [];
+    return this.#select(NEWEST_EVENTS, query, [
+      names.map(({ key }) => key),
+      names.map(({ tenant }) => tenant),
+      db === undefined ? null : databasesOf(db),
+      tenantId === undefined ? null : storedText(tenantId),
+    ]);
   }
 
   /** Returns the holds that overlap the period, in order of token. Above the limit, it drops those that ended first. */
