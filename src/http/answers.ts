@@ -184,6 +184,15 @@ export const me = ofCommand({
         user: text,
         tenant: orNull(text),
         seesAllTenants: { ...flag, description: "True if the user may list and read all tenants" },
+        changesAllTenants: {
+          ...flag,
+          description: "True if the user may change a tenant's locks from outside the tenant",
+        },
+        readableKeys: { ...list(text), description: "Glob patterns, in escaped form" },
+        changeableKeys: {
+          ...list(text),
+          description: "The patterns that also allow writes, as a break or revocation needs",
+        },
         interventions: {
           type: "array",
           items: { type: "string", enum: ["break", "revoke"] },
@@ -482,6 +491,13 @@ const contendedLock = object("ContendedLock", {
         description: "The other holders that a break without a token would also remove",
       },
     }),
+  ),
+});
+
+export const contention = ofCommand({
+  200: said(
+    "The lock, as in the statistics; omitted if they know nothing about it",
+    object("LockContention", {}, { lock: contendedLock }),
   ),
 });
 

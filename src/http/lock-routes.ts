@@ -144,6 +144,19 @@ export function lockRoutes(
       }),
   );
 
+  routes.get<Key>(
+    "/v1/locks/:key/contention",
+    { schema: schemas.contention },
+    async (request, reply) => {
+      const { bytes, text } = notationOf(request.query);
+      const key = bytes(request.params.key);
+      return answer(request, reply, async (call) => {
+        const lock = await call("LOCK.STATS", "KEY", key);
+        return lock === null ? {} : { lock: toJson(lock, text) };
+      });
+    },
+  );
+
   routes.get<Key>("/v1/locks/:key", { schema: schemas.look }, async (request, reply) => {
     const { bytes, text } = notationOf(request.query);
     const key = bytes(request.params.key);

@@ -80,12 +80,18 @@ export function selectableDatabases(request: FastifyRequest, server: ServerPort)
 
 /** True if the user may read the locks of every tenant, and list the tenants' names. */
 export function seesAllTenants(request: FastifyRequest, server: ServerPort): boolean {
+  return mayRunOnTenants(request, server, "get") && mayRunOnTenants(request, server, "list");
+}
+
+/** True if the user belongs to no tenant, and may run this subcommand of TENANT. */
+export function mayRunOnTenants(
+  request: FastifyRequest,
+  server: ServerPort,
+  name: "get" | "list" | "set",
+): boolean {
   const user = findUser(userOf(request), server);
-  const mayRun = (name: string, ...args: string[]): boolean => {
-    const { spec } = present(commandNamed(`tenant|${name}`), "there is such a command");
-    return user?.tenant === null && user.access.denial(spec, ["tenant", name, ...args]) === null;
-  };
-  return mayRun("get", "") && mayRun("list");
+  const { spec } = present(commandNamed(`tenant|${name}`), "there is such a command");
+  return user?.tenant === null && user.access.denial(spec, ["tenant", name]) === null;
 }
 
 /** Returns the user's permissions. A user that was just deleted has none. */

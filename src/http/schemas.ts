@@ -194,6 +194,14 @@ export const look = {
   response: answers.oneLock,
 } as const;
 
+export const contention = {
+  operationId: "getLockContention",
+  summary: "Get a lock's contention, and whether it is stuck or its holder has disconnected",
+  params: keyParams,
+  querystring: anyKey,
+  response: answers.contention,
+} as const;
+
 export const matches = {
   operationId: "findLock",
   summary: "Find a lock by name in all databases and tenants that the user may see",

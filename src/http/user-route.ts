@@ -4,10 +4,11 @@ import { findUser } from "../commands/access/acl-user.ts";
 import { lockBreakSpecs } from "../commands/lock/lock-break.ts";
 import { infoSpec } from "../commands/redis/info.ts";
 import { limitsReply, usageReply } from "../commands/access/tenant.ts";
+import { escapedText } from "../history/stored-text.ts";
 import * as answers from "./answers.ts";
 import { STARTING, type ServingNode } from "./command-client.ts";
 import { textOf, toJson } from "./json.ts";
-import { seesAllTenants, userOf } from "./login.ts";
+import { mayRunOnTenants, seesAllTenants, userOf } from "./login.ts";
 import { sendProblem } from "./problem.ts";
 
 const schema = {
@@ -28,6 +29,9 @@ export function userRoute(routes: FastifyInstance, serving: () => ServingNode | 
       user: textOf(name),
       tenant,
       seesAllTenants: seesAllTenants(request, server),
+      changesAllTenants: mayRunOnTenants(request, server, "set"),
+      readableKeys: user?.access.readableKeys().map(escapedText) ?? [],
+      changeableKeys: user?.access.readableKeys(true).map(escapedText) ?? [],
       interventions: lockBreakSpecs
         .filter((spec) => user?.access.mayWriteWith(spec) === true)
         .map((spec) => spec.name.replace("lock.", "")),

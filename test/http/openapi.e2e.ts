@@ -128,6 +128,8 @@ suite(
         await ask(429, `post ${lock}`, "job", { body: { owner: "third", ttlMs: 1, waitMs: 1 } });
         await ask(200, `post ${lock}/revoke`, "job", { body: { reason: "deploy" } });
         await ask(200, `get ${lock}`, "job");
+        await ask(200, `get ${lock}/contention`, "job");
+        await ask(200, `get ${lock}/contention`, "unused");
         await ask(200, "get /v1/locks");
         await ask(200, "get /v1/locks", "", { query: "?sort=waiters" });
         await ask(200, `patch ${lock}`, "job", { body: me });
@@ -166,6 +168,7 @@ suite(
         await ask(200, "get /v1/lock-stats", "", { query: "?allTenants=true&hour=true" });
         await ask(200, "get /v1/history", "", { query: "?key=job&holds=true&count=2" });
         await ask(200, "get /v1/history", "", { query: `?key=job&at=${START_MS}` });
+        await ask(200, "get /v1/history", "", { query: "?search=JO" });
         await ask(409, "get /v1/history", "", { query: "?cluster=other" });
         for (const route of ["/v1/cluster", "/v1/activity", "/livez", "/readyz", "/metrics"]) {
           await ask(200, `get ${route}`);

@@ -134,6 +134,13 @@ export class Access implements SessionAccess {
     return this.text === `${ALL_KEYS} &* +@all`;
   }
 
+  /** Returns the globs of the keys that the user may read and, with `isWritten`, also write. */
+  readableKeys(isWritten = false): string[] {
+    return this.#keys
+      .filter(({ reads, writes }) => reads && (writes || !isWritten))
+      .map(({ glob }) => glob);
+  }
+
   /** True if the user may run this write command on at least some keys. */
   mayWriteWith(spec: CommandSpec): boolean {
     return this.#mayCall(spec, [spec.name]) && this.#keys.some(({ writes }) => writes);
