@@ -1,4 +1,5 @@
 /** Sends requests to the node that served the page. */
+import type { ContendedLockStats } from "../../admin/contended-lock.ts";
 import { currentLogin } from "./credentials.ts";
 import type { ListedLock, LockDetails, LockName } from "./model/responses.ts";
 import { pathSegment } from "./model/search.ts";
@@ -7,6 +8,7 @@ export type Query = Readonly<Record<string, string | number | boolean | undefine
 
 /** Requests need a timeout, because a frozen or isolated node keeps connections open, and a browser allows only six. */
 const TIMEOUT_MS = 15_000;
+const PROBE_MS = 3_000;
 
 /** An error response, or with status 0, a request that received no response. */
 export class ApiError extends Error {
@@ -41,6 +43,7 @@ async function requestText(
 ): Promise<{ text: string; headers: Headers }> {
   // The page's own URL may contain a password, which fetch rejects.
   const url = new URL(path, location.origin + location.pathname);
+  const timeout = AbortSignal.timeout(TIMEOUT_MS);
   const init: RequestInit = {
     ...(body === undefined ? {} : { method: "POST", body: JSON.stringify(body) }),
     // These two headers keep the browser's own login, which has no logout, out of all requests.
@@ -49,7 +52,7 @@ async function requestText(
       "x-requested-with": "dashboard",
       ...(body === undefined ? {} : { "content-type": "application/json" }),
     },
-    signal: AbortSignal.any([AbortSignal.timeout(TIMEOUT_MS), ...(signal ? [signal] : [])]),
+    signal: AbortSignal.any([timeout, ...(signal ? [signal] : [])]),
     cache: "no-store",
   };
   let response: Response;
@@ -58,7 +61,9 @@ async function requestText(
     response = await fetch(url, init);
     text = await response.text();
   } catch {
-    throw new ApiError(0, "", "the node is not responding");
+    const isLate = timeout.aborted;
+    const isDatabase = isLate && path.startsWith("v1/history") && (await isNodeAlive());
+    throw new ApiError(0, "", `the ${isDatabase ? "history database" : "node"} is not responding`);
   }
   if (response.ok) return { text, headers: response.headers };
   const isJson = response.headers.get("content-type")?.includes("json") === true;
@@ -66,6 +71,13 @@ async function requestText(
     isJson ? JSON.parse(text) : {}
   ) as Record<string, string>;
   throw new ApiError(response.status, title, detail);
+}
+
+async function isNodeAlive(): Promise<boolean> {
+  return requestText("livez", { signal: AbortSignal.timeout(PROBE_MS) }).then(
+    () => true,
+    () => false,
+  );
 }
 
 async function request<T>(path: string, init: Init): Promise<T> {
@@ -108,6 +120,14 @@ export async function getLock(name: LockName, signal: AbortSignal): Promise<Lock
     if (thrown instanceof ApiError && thrown.code === "FREE") return null;
     throw thrown;
   }
+}
+
+export async function getContention(
+  name: LockName,
+  signal: AbortSignal,
+): Promise<ContendedLockStats | null> {
+  const path = lockPath(name, "/contention");
+  return (await request<{ lock?: ContendedLockStats }>(path, { signal })).lock ?? null;
 }
 
 /** Returns the locks of this name in all databases and tenants that the user may see. */

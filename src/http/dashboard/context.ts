@@ -1,16 +1,19 @@
 /** The data that the header and all views share. It is polled regardless of which view is open. */
+import type { LockStats } from "../../admin/lock-stats.ts";
 import type { HistoryAnswer } from "../../base/history-query.ts";
 import type { ClusterView } from "../../commands/paxos/cluster-view.ts";
 import { get } from "./api.ts";
 import {
   clusterProblems,
   gapProblems,
+  lockProblems,
   nodeProblems,
+  ranked,
   tenantProblems,
   type Problem,
 } from "./model/problems.ts";
 import type { Activity, Limits, Me, Tenant, Usage } from "./model/responses.ts";
-import { FAST_MS, isDenied, usePoll, type Polled } from "./poll.ts";
+import { FAST_MS, isDenied, SLOW_MS, usePoll, type Polled } from "./poll.ts";
 import { useRecentProblems } from "./problem-memory.ts";
 import type { Route } from "./route.ts";
 
@@ -53,17 +56,36 @@ export function useDashboard({ params }: Route): Context {
     own === undefined ? null : async (signal) => get<HistoryAnswer>("v1/history", query, signal),
     RECENT.everyMs,
   );
-  const problems = useRecentProblems(me.data?.user, [
-    ...(cluster.data === undefined ? [] : clusterProblems(cluster.data, cluster.updatedMs)),
-    ...(activity.data === undefined ? [] : nodeProblems(activity.data)),
-    ...(tenants.data ?? []).flatMap(tenantProblems),
-    ...(recent.data === undefined ? [] : gapProblems(recent.data)),
+  const stats = useStats(own === undefined ? null : "");
+  const user = me.data?.user;
+  const problems = ranked([
+    ...useRecentProblems(
+      user,
+      "cluster",
+      cluster.data && clusterProblems(cluster.data, cluster.updatedMs),
+    ),
+    ...useRecentProblems(user, "node", activity.data && nodeProblems(activity.data)),
+    ...useRecentProblems(user, "tenants", tenants.data?.flatMap(tenantProblems)),
+    ...useRecentProblems(user, "history", recent.data && gapProblems(recent.data)),
+    ...useRecentProblems(user, "locks", stats.data && lockProblems(stats.data)),
   ]);
+  // The status is 400 if the node collects no statistics.
+  const sources = [me, cluster, activity, tenants, ...(stats.error?.status === 400 ? [] : [stats])];
   return {
     ...{ params, me, isConfined, tenant, cluster, activity, tenants, problems },
     isHistoryOff: recent.error?.code === "NOHISTORY",
-    checks: isConfined ? [me] : [me, cluster, activity, tenants].filter((one) => !isDenied(one)),
+    checks: isConfined ? [me] : sources.filter((one) => !isDenied(one)),
   };
+}
+
+/** An empty `tenant` selects everything that the user may see, and null nothing. */
+export function useStats(tenant: string | null, hour = false): Polled<LockStats> {
+  const query = { tenant: tenant ?? "", hour, allTenants: true, escaped: true };
+  return usePoll(
+    JSON.stringify(query),
+    tenant === null ? null : async (signal) => get<LockStats>("v1/lock-stats", query, signal),
+    SLOW_MS,
+  );
 }
 
 async function loadTenants(signal: AbortSignal): Promise<readonly Tenant[]> {

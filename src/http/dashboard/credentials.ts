@@ -7,6 +7,9 @@ import { ifPermitted } from "./storage.ts";
 /** The Authorization header, or null before a login. */
 let login: string | null = null;
 
+/** A storage item that marks a tab in which a user has logged in. */
+const HAD_LOGIN = "had-login";
+
 // The page of 0.15 stores its password here when it is reloaded.
 ifPermitted(() => sessionStorage.removeItem("login"));
 
@@ -16,12 +19,25 @@ export function currentLogin(): string | null {
 
 export function setLogin(authorization: string): void {
   login = authorization;
+  ifPermitted(() => sessionStorage.setItem(HAD_LOGIN, ""));
+}
+
+/** True after a logout or a reload, which must not lead to the data of the user `default` without a question. */
+export function expectsLogin(): boolean {
+  return ifPermitted(() => sessionStorage.getItem(HAD_LOGIN) !== null) ?? true;
+}
+
+export function continueAsDefault(): void {
+  ifPermitted(() => sessionStorage.removeItem(HAD_LOGIN));
 }
 
 /** Reloads the page, which discards all data that the user has seen. */
 export function logOut(): void {
   login = null;
-  ifPermitted(() => sessionStorage.clear());
+  ifPermitted(() => {
+    sessionStorage.clear();
+    sessionStorage.setItem(HAD_LOGIN, "");
+  });
   history.replaceState(null, "", location.origin + location.pathname);
   location.reload();
 }

@@ -3,9 +3,8 @@
  * request examines a limited number of keys, however many locks exist.
  */
 import { ApiError, findLock, get, getLock } from "./api.ts";
-import type { Context } from "./context.ts";
-import type { ListedLock, LockPage } from "./model/responses.ts";
-import { escaped, globOf } from "./model/search.ts";
+import type { ListedLock, LockPage, Me } from "./model/responses.ts";
+import { escaped, globOf, matcherOf, requestedGlobs } from "./model/search.ts";
 
 export const BATCH = 500;
 const KEYS_PER_REQUEST = 25_000;
@@ -21,9 +20,11 @@ export interface Scan {
   readonly onlyQueued: boolean;
   /** Empty for the first batch. */
   readonly cursor: string;
-  /** The user's own RATE limit, or 0. Listing locks counts against it. */
-  readonly rate: number;
+  /** Selects the locks of a name pattern, instead of a search. */
+  readonly pattern?: { readonly glob: string; readonly has: (key: string) => boolean };
 }
+
+export const ALL_LOCKS = { search: "", owner: "", db: "", onlyQueued: false, cursor: "" } as const;
 
 export interface Batch {
   readonly locks: readonly ListedLock[];
@@ -37,6 +38,12 @@ export interface Batch {
   readonly isCostly: boolean;
 }
 
+interface Step {
+  /** The next position, which is the index of a glob and the server's cursor. Null at the end. */
+  readonly next: string | null;
+  readonly isFull?: boolean;
+}
+
 export function lockId({
   tenant = "",
   db,
@@ -45,63 +52,58 @@ export function lockId({
   return `${tenant} ${db} ${key}`;
 }
 
-export function ownRate({ me }: Context): number {
-  return me.data?.limits?.rate ?? 0;
-}
-
 /** With `progress`, a search may take many requests, and reports what it has found after each. */
 export async function scanLocks(
   scan: Scan,
+  me: Me | undefined,
   signal: AbortSignal,
   progress?: (locks: readonly ListedLock[], examined: number) => void,
 ): Promise<Batch> {
-  const { tenant, search, owner, db, onlyQueued, rate } = scan;
+  const { tenant, search, owner, db, onlyQueued, pattern } = scan;
+  const { readableKeys = ["*"], limits: { rate = 0 } = {} } = me ?? {};
+  const glob = pattern?.glob ?? (search === "" ? "*" : globOf(search));
+  const globs = requestedGlobs(glob, readableKeys);
+  const matches = matcherOf([glob]);
   const found = new Map<string, ListedLock>();
-  const query = {
-    tenant,
-    db,
-    allTenants: true,
-    escaped: true,
-    owner: escaped(owner),
-    match: search && globOf(search),
-  };
+  const query = { tenant, db, allTenants: true, escaped: true, owner: escaped(owner) };
   // Four locks cost a tenant one request, so this leaves most of a second's allowance to its services.
   const keys = rate === 0 ? KEYS_PER_REQUEST : Math.min(KEYS_PER_REQUEST, Math.max(20, rate));
-  const load = async (state: string, cursor: string, count: number): Promise<LockPage> => {
+  let examined = 0;
+  const load = async (state: string, position: string, count: number): Promise<Step> => {
+    const [index = "0", cursor] = position.match(/[^_]+/g) ?? [];
+    const match = globs[Number(index)];
     const page = await get<LockPage>(
       "v1/locks",
-      { ...query, state, cursor, count, scan: keys },
+      { ...query, match, state, cursor, count, scan: keys },
       signal,
     );
-    for (const lock of page.locks) found.set(lockId(lock), lock);
-    return page;
+    const kept = page.locks.filter(({ key }) => matches(key) && pattern?.has(key) !== false);
+    for (const lock of kept) found.set(lockId(lock), lock);
+    examined += page.examined;
+    if (page.cursor === "0")
+      return { next: Number(index) + 1 < globs.length ? String(Number(index) + 1) : null };
+    // A page that has ended before its keys did is full, or has reached the server's size limit.
+    const isFull = page.examined < keys && kept.length === page.locks.length;
+    return { next: `${index}_${page.cursor}`, isFull };
   };
 
   const isFirst = scan.cursor === "";
+  const isLookup = isFirst && search !== "" && owner === "" && !onlyQueued;
   const exact =
-    isFirst && search !== "" && owner === "" && !onlyQueued ? await exactLocks(scan, signal) : [];
+    isLookup && matcherOf(readableKeys)(escaped(search)) ? await exactLocks(scan, signal) : [];
   for (const lock of exact) found.set(lockId(lock), lock);
-  let { cursor } = scan;
-  let [examined, requests] = [0, 0];
-  for (;;) {
-    const page = await load(onlyQueued ? "queued" : "all", cursor, BATCH - found.size);
-    ({ cursor } = page);
-    examined += page.examined;
-    requests += 1;
-    // A page that is neither full nor out of keys has reached the server's size limit.
-    const isFull = found.size >= BATCH || page.examined < keys;
-    if (cursor === "0" || isFull) break;
-    if (progress === undefined || rate > 0 || requests === REQUESTS_MAX) break;
-    progress([...found.values()], examined);
+  let next: string | null = scan.cursor;
+  for (let requests = 1; ; requests += 1) {
+    const page: Step = await load(onlyQueued ? "queued" : "all", next, BATCH - found.size);
+    ({ next } = page);
+    if (next === null || page.isFull || found.size >= BATCH || requests === REQUESTS_MAX) break;
+    if ((progress === undefined || rate > 0) && examined >= keys) break;
+    progress?.([...found.values()], examined);
   }
-  let hasAllQueues = isFirst && cursor === "0";
+  let hasAllQueues = isFirst && next === null;
   // Few locks have waiters, and the server lists those without examining the others.
-  if (isFirst && cursor !== "0" && !onlyQueued && owner === "") {
-    const page = await load("queued", "", BATCH);
-    hasAllQueues = page.cursor === "0";
-    examined += page.examined;
-  }
-  const next = cursor === "0" ? null : cursor;
+  if (isFirst && next !== null && !onlyQueued && owner === "")
+    hasAllQueues = (await load("queued", "", BATCH)).next === null;
   return {
     locks: [...found.values()],
     exact,

@@ -5,8 +5,9 @@
 import { render, type VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { useDashboard, type Context } from "./context.ts";
-import { currentLogin, logOut } from "./credentials.ts";
+import { continueAsDefault, currentLogin, expectsLogin, logOut } from "./credentials.ts";
 import { brief, plural, ZONE } from "./model/format.ts";
+import { isOpen } from "./model/problems.ts";
 import { Card } from "./parts/card.tsx";
 import { isDenied } from "./poll.ts";
 import { href, useRoute } from "./route.ts";
@@ -60,18 +61,16 @@ function Dashboard({ onLogin }: { readonly onLogin: () => void }): VNode {
     scrollTo(0, 0);
   }, [title]);
 
-  const [wantsLogin, setWantsLogin] = useState(false);
   const isAnonymous = currentLogin() === null;
-  if (me.error?.status === 401) return <LoginPage onDone={onLogin} />;
-  if (wantsLogin)
-    return (
-      <LoginPage
-        onDone={onLogin}
-        onCancel={() => {
-          setWantsLogin(false);
-        }}
-      />
-    );
+  const [wantsLogin, setWantsLogin] = useState(() => isAnonymous && expectsLogin());
+  if (wantsLogin || me.error?.status === 401) {
+    const skip = (): void => {
+      continueAsDefault();
+      setWantsLogin(false);
+    };
+    const isDefaultOpen = isAnonymous && me.data !== undefined && me.error === null;
+    return <LoginPage onDone={onLogin} onSkip={isDefaultOpen ? skip : undefined} />;
+  }
   return (
     <>
       <header class="top">
@@ -175,11 +174,14 @@ function healthOf({
   cluster,
   me,
 }: Context): readonly [tone: string, text: string] {
-  const wrong = problems.filter(({ severity }) => severity !== "notice");
+  const wrong = problems.filter(isOpen);
   const [worst] = wrong;
-  if (me.isStale) return ["critical", isDenied(me) ? "Not permitted" : "Node not responding"];
-  if (worst !== undefined) return [worst.severity, plural(wrong.length, "problem")];
-  if (checks.some(({ isStale }) => isStale)) return ["warning", "Stale"];
+  const isStale = checks.some((one) => one.isStale);
+  if (me.error !== null)
+    return ["critical", isDenied(me) ? "Not permitted" : "Node not responding"];
+  if (worst !== undefined)
+    return [worst.severity, `${plural(wrong.length, "problem")}${isStale ? " (stale)" : ""}`];
+  if (isStale) return ["warning", "Stale"];
   if (checks.some(({ data }) => data === undefined)) return ["", "Connecting…"];
   // A user who cannot see the cluster cannot know that it is healthy.
   return cluster.data === undefined ? ["", "Connected"] : ["good", "Healthy"];

@@ -5,8 +5,8 @@ import { ApiError } from "./api.ts";
 export const FAST_MS = 2_000;
 export const SLOW_MS = 5_000;
 
-/** Data is stale when its refresh is this late. */
-const PATIENCE_MS = 5_000;
+/** Data is stale when its refresh is this late, even if a longer pause is the reason. */
+const PATIENCE_MS = 3_000;
 /** The pause after a request is at least this multiple of its duration, so that a busy node is asked less often. */
 const PAUSE_FACTOR = 4;
 const PAUSE_MS_MAX = 30_000;
@@ -90,7 +90,7 @@ export function usePoll<T>(
         Math.min(PAUSE_MS_MAX, PAUSE_FACTOR * (performance.now() - beganMs)),
       );
       next = window.setTimeout(() => void run(), pauseMs);
-      expectIn(pauseMs);
+      expectIn(wantedMs);
     };
     if (key !== null) expectIn(0);
     void run();

@@ -1,4 +1,4 @@
-/** Remembers recent problems across refreshes and page reloads, separately for each user. */
+/** Remembers recent problems across refreshes and page reloads, separately for each user and source. */
 import { useMemo } from "preact/hooks";
 import type { Problem } from "./model/problems.ts";
 import { withRecent, type SeenProblem } from "./model/recurring.ts";
@@ -6,9 +6,10 @@ import { ifPermitted } from "./storage.ts";
 
 export function useRecentProblems(
   user: string | undefined,
-  current: readonly Problem[],
+  source: string,
+  current: readonly Problem[] | undefined,
 ): readonly Problem[] {
-  const key = `problems ${user ?? ""}`;
+  const key = `problems of ${source} for ${user ?? ""}`;
   const memory = useMemo(
     () => ({
       seen:

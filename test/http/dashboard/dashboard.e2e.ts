@@ -13,53 +13,18 @@ import { RespClient } from "../../support/resp-client.ts";
 import { suite } from "../../support/suite.ts";
 import { until } from "../../support/until.ts";
 import { INCIDENT_KEY, playIncident } from "./incident.ts";
-import { loaded, logIn, SCREENS, withStage, type Stage } from "./stage.ts";
+import { button, card, link, loaded, logIn, SCREENS, sharedStage } from "./stage.ts";
 
 const HASH_LOCK = "redis.call('hset', KEYS[1], ARGV[1], 1) redis.call('pexpire', KEYS[1], 600000)";
 const LEASE = ["PX", 600_000] as const;
 const HOSTILE = "<img src=x onerror=alert(1)>";
-/** A change of leader on a busy machine stays listed as a problem for a minute. */
+/** A busy machine can cause a change of leader, which is a problem for a while. */
 const UNTIL_CLEARED = { timeout: 90_000 };
 
-let shared: { readonly stage: Promise<Stage>; readonly close: () => void } | null = null;
-let idle: NodeJS.Timeout | undefined;
+const onStage = sharedStage();
 let incident: Promise<void> | null = null;
 
-/** The stage closes when no further test follows, whichever tests were selected. */
-function onStage(body: (stage: Stage) => Promise<void>): () => Promise<void> {
-  return async () => {
-    clearTimeout(idle);
-    if (shared === null) {
-      const closing = new AbortController();
-      const stage = new Promise<Stage>((resolve, reject) => {
-        withStage(async (started) => {
-          resolve(started);
-          await new Promise((closed) => {
-            closing.signal.addEventListener("abort", closed);
-          });
-        }).catch(reject);
-      });
-      shared = {
-        stage,
-        close: () => {
-          closing.abort();
-        },
-      };
-    }
-    try {
-      await body(await shared.stage);
-    } finally {
-      idle = setTimeout(shared.close);
-    }
-  };
-}
-
 const utf8 = (text: string): string => Buffer.from(text).toString("latin1");
-const card = (page: Page, name: string): Locator => page.getByRole("region", { name, exact: true });
-const button = (within: Page | Locator, name: string): Locator =>
-  within.getByRole("button", { name, exact: true });
-const link = (within: Page | Locator, name: string): Locator =>
-  within.getByRole("link", { name, exact: true });
 const lockNames = (page: Page): Locator => page.locator("tbody td.name a");
 
 async function assertFits(page: Page, what: string): Promise<void> {
@@ -307,7 +272,7 @@ suite(
           await page.getByLabel("Name or pattern").fill(" Job[1] ");
           await page.getByText("1–1 of 1").waitFor();
           await link(page, "cron:JOB[1]").waitFor();
-          await link(page, "tenant audit").click();
+          await link(card(page, "Other locks in the history"), "Job[1]").click();
           const period = await link(page, "Link to this period").getAttribute("href");
           assert.match(
             period ?? "",
@@ -492,7 +457,7 @@ suite(
         await stage.page("", async (page) => {
           await page.getByText(problem).waitFor();
           await link(page, "1 problem").waitFor(UNTIL_CLEARED);
-          await link(card(page, "Problems"), "Tenants").click();
+          await link(card(page, "Problems").locator("li", { hasText: problem }), "Tenants").click();
           await link(page.locator("tr", { hasText: "at a limit" }), "Show locks").click();
           await button(page.locator("tr", { hasText: "nightly" }), "Break").click();
           await page.getByText("Break nightly of tenant orders?").waitFor();
@@ -507,9 +472,11 @@ suite(
 
           // The problem has ended, but stays listed for a minute, even after a reload.
           await page.goto(`${stage.origin}/?reloaded`);
-          await card(page, "Problems").getByText(problem).getByText("Not seen since").waitFor();
-          await page.clock.setSystemTime(Date.now() + 61_000);
+          const listed = card(page, "Problems").locator("li", { hasText: problem });
+          await listed.getByText("Resolved").waitFor();
           await link(page, "Healthy").waitFor(UNTIL_CLEARED);
+          await page.clock.setSystemTime(Date.now() + 61_000);
+          await listed.waitFor({ state: "detached" });
         });
       }),
     );
@@ -691,7 +658,6 @@ suite(
 
             await page.clock.install();
             await page.goto(`${stage.origin}/?reloaded#/lock?key=guarded`);
-            await button(page, "Log in").click();
             await logIn(page, "reader:x");
             await button(page, "Log out").waitFor();
             await card(page, "Holders").getByText("worker-1").waitFor();

@@ -5,7 +5,7 @@ import { withPaxlock } from "../../support/paxlock-process.ts";
 import { freePort } from "../../support/ports.ts";
 import type { RespClient } from "../../support/resp-client.ts";
 import { suite } from "../../support/suite.ts";
-import { launchBrowser, logIn } from "./stage.ts";
+import { button, launchBrowser, logIn } from "./stage.ts";
 
 const PASSWORD = "pä:ss wörd";
 
@@ -42,7 +42,6 @@ async function withTenants(
   });
 }
 
-const button = (page: Page, name: string) => page.getByRole("button", { name });
 const form = (page: Page) => page.getByRole("form", { name: "Log in" });
 
 suite(
@@ -77,6 +76,7 @@ suite(
 
         await button(page, "Log out").click();
         await form(page).waitFor();
+        assert.is(await button(page, "Continue as default").count(), 0);
         await page.reload();
         await logIn(page, `shop:${PASSWORD}`);
         await button(page, "Log out").waitFor();
@@ -115,6 +115,18 @@ suite(
         await page.getByText("shop-lock").waitFor();
 
         assert.is(await page.getByText(/bank|not logged in/).count(), 0);
+
+        // Neither a reload nor a logout shows the other tenants without a question.
+        await page.reload();
+        await button(page, "Continue as default").waitFor();
+        await logIn(page, `shop:${PASSWORD}`);
+        await button(page, "Log out").click();
+        await button(page, "Continue as default").waitFor();
+        assert.is(await page.getByRole("navigation").count(), 0);
+        await button(page, "Continue as default").click();
+        await page.getByText("You are not logged in").waitFor();
+        await page.reload();
+        await page.getByText("You are not logged in").waitFor();
       });
     });
   },

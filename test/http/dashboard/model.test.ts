@@ -9,6 +9,7 @@ import {
   gapProblems,
   nodeProblems,
   ranked,
+  isOpen,
   tenantProblems,
 } from "../../../src/http/dashboard/model/problems.ts";
 import { withRecent } from "../../../src/http/dashboard/model/recurring.ts";
@@ -248,6 +249,20 @@ suite("http/dashboard: recurring problems", (test) => {
         refresh(122, 0),
       ],
       ["critical", "past critical", "critical", "warning", "past warning", ""],
+    );
+  });
+
+  test("a problem is resolved only by an answer that lacks it, and is then listed last", () => {
+    const down = { severity: "critical", text: "Node 3 is down" } as const;
+    const seen = withRecent([], [down], START_MS);
+    assert.equal(withRecent(seen, undefined, START_MS + 1).map(isOpen), [true]);
+    const later = withRecent(seen, [{ severity: "warning", text: "Slow" }], START_MS + 1);
+    assert.equal(
+      later.map((one) => [one.text, isOpen(one)]),
+      [
+        ["Slow", true],
+        [down.text, false],
+      ],
     );
   });
 

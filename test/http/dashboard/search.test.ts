@@ -1,7 +1,9 @@
 /** What a search in the dashboard finds. */
 import * as assert from "uvu/assert";
 import { PATTERN_BYTES_MAX } from "../../../src/base/limits.ts";
-import { globOf } from "../../../src/http/dashboard/model/search.ts";
+import { mayChange } from "../../../src/http/dashboard/model/permissions.ts";
+import type { Me } from "../../../src/http/dashboard/model/responses.ts";
+import { globOf, matcherOf, requestedGlobs } from "../../../src/http/dashboard/model/search.ts";
 import { notationOf } from "../../../src/http/notation.ts";
 import { matchesGlob } from "../../../src/machine/keyspace/glob.ts";
 import { suite } from "../../support/suite.ts";
@@ -33,9 +35,34 @@ suite("http/dashboard/search", (test) => {
     assert.not(finds("job:*", "cron:job:1"));
   });
 
-  test("ignoring the case never makes the glob too long", () => {
-    for (let length = 1; length <= 250; length += 1)
-      for (const letter of ["a", "я", "ⴀ", "𐐨"])
-        assert.ok(bytes(globOf(letter.repeat(length))).length <= PATTERN_BYTES_MAX);
+  test("a long search in any script ignores case, and its request stays within the limit", () => {
+    for (const length of [1, 64, 350]) {
+      for (const letter of ["a", "я", "ⴀ", "𐐨", "東", "["]) {
+        const search = letter.repeat(length);
+        const key = `x${search.toUpperCase()}`;
+        const [sent = ""] = requestedGlobs(globOf(search), ["*"]);
+        assert.ok(bytes(sent).length <= PATTERN_BYTES_MAX);
+        assert.ok(matchesGlob(bytes(sent), bytes(key)) && matcherOf([globOf(search)])(key));
+        assert.not(matcherOf([globOf(`${search}!`)])(key));
+      }
+    }
+  });
+
+  test("a user with key patterns requests only globs that those patterns cover", () => {
+    const readable = ["billing:*", "*:shared"];
+    assert.equal(requestedGlobs(globOf("billing:9*"), readable), ["billing:9*"]);
+    for (const search of ["billing:9", "9*", "*"])
+      assert.equal(requestedGlobs(globOf(search), readable), readable);
+  });
+
+  test("a lock can be changed only with write permission on its key and in its tenant", () => {
+    const me = { user: "u", tenant: null, seesAllTenants: true, interventions: [] };
+    const may = (tenant: string, key: string, fields: Partial<Me>): boolean =>
+      mayChange({ ...me, changeableKeys: ["é:*"], ...fields }, { tenant, db: 0, key });
+    assert.ok(may("", "é:1", { changesAllTenants: false }));
+    assert.not(may("", "e:1", { changesAllTenants: true }));
+    assert.not(may("shop", "é:1", { changesAllTenants: false }));
+    assert.ok(may("shop", "é:1", { changesAllTenants: true }));
+    assert.ok(may("shop", "é:1", { changesAllTenants: false, tenant: "shop" }));
   });
 });

@@ -1,5 +1,12 @@
 /** One browser and one cluster with history, for the dashboard's tests and screenshots. */
-import { chromium, type Browser, type BrowserContextOptions, type Page } from "playwright-core";
+import { once } from "node:events";
+import {
+  chromium,
+  type Browser,
+  type BrowserContextOptions,
+  type Locator,
+  type Page,
+} from "playwright-core";
 import * as assert from "uvu/assert";
 import { withPaxlockCluster, type PaxlockCluster } from "../../support/paxlock-cluster.ts";
 import { withPostgres, type Postgres } from "../../support/postgres.ts";
@@ -111,6 +118,13 @@ export class Stage {
   }
 }
 
+export const card = (page: Page, name: string): Locator =>
+  page.getByRole("region", { name, exact: true });
+export const button = (within: Page | Locator, name: string): Locator =>
+  within.getByRole("button", { name, exact: true });
+export const link = (within: Page | Locator, name: string): Locator =>
+  within.getByRole("link", { name, exact: true });
+
 /** Submits the login form with `user:password`. */
 export async function logIn(page: Page, login: string): Promise<void> {
   const [user = "", password = ""] = login.split(/:(.*)/);
@@ -123,7 +137,16 @@ export async function launchBrowser(): Promise<Browser> {
   return chromium.launch({ executablePath: findProgram("chromium") ?? "", args: FLAGS });
 }
 
-export async function withStage(body: (stage: Stage) => Promise<void>): Promise<void> {
+interface StageOptions {
+  readonly nodes?: number;
+  /** The value of `--history-owners`. */
+  readonly owners?: string;
+}
+
+export async function withStage(
+  body: (stage: Stage) => Promise<void>,
+  { nodes = 3, owners = "text" }: StageOptions = {},
+): Promise<void> {
   await withPostgres(async (postgres) => {
     const authority = await Authority.create(postgres.directory, "paxlock");
     const { cert, key, ca } = await authority.sign("peer");
@@ -131,10 +154,10 @@ export async function withStage(body: (stage: Stage) => Promise<void>): Promise<
     const args = [
       ...["--groups", "3", "--cluster-id", "production"],
       ...["--history", postgres.url(), "--history-buffer", "1mb", "--history-keys", "[^_]*"],
-      ...["--history-owners", "text"],
+      ...["--history-owners", owners],
       ...["--peer-tls-cert", cert, "--peer-tls-key", key, "--peer-tls-ca", ca],
     ];
-    await withPaxlockCluster({ doors: ["http"], args }, async (cluster) => {
+    await withPaxlockCluster({ nodes, doors: ["http"], args }, async (cluster) => {
       const browser = await launchBrowser();
       const stage = new Stage(cluster, postgres, authority, browser);
       try {
@@ -145,6 +168,29 @@ export async function withStage(body: (stage: Stage) => Promise<void>): Promise<
       }
     });
   });
+}
+
+/** Returns a wrapper for tests that share a stage. It closes when no further test follows, whichever were selected. */
+export function sharedStage(
+  options: StageOptions = {},
+): (body: (stage: Stage) => Promise<void>) => () => Promise<void> {
+  const closing = new AbortController();
+  let stage: Promise<Stage> | undefined;
+  let idle: NodeJS.Timeout | undefined;
+  return (body) => async () => {
+    clearTimeout(idle);
+    stage ??= new Promise<Stage>((resolve, reject) => {
+      withStage(async (started) => {
+        resolve(started);
+        await once(closing.signal, "abort");
+      }, options).catch(reject);
+    });
+    try {
+      await body(await stage);
+    } finally {
+      idle = setTimeout(() => closing.abort());
+    }
+  };
 }
 
 /** Each group of a new cluster may start its history a moment after it starts to serve. */

@@ -1,7 +1,7 @@
 /** Formats numbers, times and users' text for display. Times are in the browser's time zone. */
 import { formatDuration } from "../../../base/format-duration.ts";
 import type { HistoryClient } from "../../../base/history-sink.ts";
-import type { Client } from "./responses.ts";
+import type { Client, LockName } from "./responses.ts";
 
 export const ZONE = Intl.DateTimeFormat().resolvedOptions().timeZone;
 
@@ -77,6 +77,11 @@ export function brief(text: string): string {
   if (text === "") return "(empty)";
   const [, start, end = ""] = LONG.exec(text) ?? [];
   return visible(start === undefined ? text : `${start} … ${end}`);
+}
+
+export function lockText({ tenant, db, key }: LockName): string {
+  const inDb = db === 0 ? "" : ` in database ${db}`;
+  return `${brief(key)}${tenant === "" ? inDb : ` of tenant ${tenant}`}`;
 }
 
 export function clientText({ address, clientName = "", user = "" }: Client): string {

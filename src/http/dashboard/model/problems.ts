@@ -1,13 +1,15 @@
 /** Finds the problems that the Overview reports. The thresholds are those of `docker/helm/files/alerts.yaml`. */
+import { warningText } from "../../../admin/contended-lock.ts";
+import type { LockStats } from "../../../admin/lock-stats.ts";
 import type { HistoryAnswer } from "../../../base/history-query.ts";
 import type { HistoryStatus } from "../../../base/history-sink.ts";
 import type { ClusterView } from "../../../commands/paxos/cluster-view.ts";
 import { AGENT_FAULTS, agentWarning, agentWarnings } from "../../../commands/paxos/fleet.ts";
 import { restoreWarnings } from "../../../commands/paxos/restore-status.ts";
 import { toleranceOf } from "../../../commands/paxos/tolerance.ts";
-import { bytes, clock, count, day, duration, plural, sentence } from "./format.ts";
+import { bytes, clock, count, day, duration, lockText, plural, sentence } from "./format.ts";
 import { outageText } from "./outage.ts";
-import type { Activity, Tenant } from "./responses.ts";
+import type { Activity, LockName, Tenant } from "./responses.ts";
 
 const SEVERITIES = ["critical", "warning", "notice"] as const;
 
@@ -21,6 +23,8 @@ export interface Problem {
   readonly endedMs?: number;
   /** The view that has the details. */
   readonly view?: "cluster" | "agents" | "tenants";
+  /** The lock whose page has the details. */
+  readonly lock?: LockName;
 }
 
 export const RESOURCES = [
@@ -42,9 +46,16 @@ export function severityOf(used: number, limit: number): "critical" | "warning" 
   return used >= AT_LIMIT * limit ? "critical" : "warning";
 }
 
-/** The most severe problems come first. */
+/** The most severe problems come first, and the resolved ones last. */
 export function ranked<T extends Problem>(problems: readonly T[]): T[] {
-  return SEVERITIES.flatMap((severity) => problems.filter((one) => one.severity === severity));
+  const rank = ({ severity, endedMs }: T): number =>
+    endedMs === undefined ? SEVERITIES.indexOf(severity) : SEVERITIES.length;
+  return problems.toSorted((one, other) => rank(one) - rank(other));
+}
+
+/** True if the problem makes the cluster unhealthy now. */
+export function isOpen({ severity, endedMs }: Problem): boolean {
+  return severity !== "notice" && endedMs === undefined;
 }
 
 /** `atMs` is the time at which the status was received. */
@@ -128,6 +139,19 @@ export function tenantProblems({ limits, usage }: Tenant): Problem[] {
     const advice = `Requests over the limit fail with QUOTA. An administrator can raise it with TENANT SET.`;
     return [{ id: `tenant ${limits.name} ${name}`, severity, text, advice, view: "tenants" }];
   });
+}
+
+export function lockProblems({ patterns }: Pick<LockStats, "patterns">): Problem[] {
+  return patterns.flatMap(({ tenant, db, locks }) =>
+    locks
+      .filter(({ warning }) => warning === "stuck")
+      .map((stats): Problem => {
+        const lock = { tenant: tenant ?? "", db, key: stats.key };
+        const text = `Lock ${lockText(lock)} is stuck`;
+        const advice = warningText(stats).join(" ");
+        return { id: `stuck ${JSON.stringify(lock)}`, severity: "warning", text, advice, lock };
+      }),
+  );
 }
 
 export function nodeProblems({

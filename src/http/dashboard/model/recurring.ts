@@ -14,16 +14,21 @@ function identity({ id, text }: Problem): string {
   return id ?? text.replace(/\b((?:node|group)s? \d+(?:, \d+)*)|\d+/gi, "$1");
 }
 
-/** Merges the current problems into the previous result. Problems keep their order and their recent worst severity. */
+/**
+ * Merges the current problems into the previous result. Problems keep their order and their recent worst severity.
+ * `current` is undefined while it is unknown, which resolves nothing.
+ */
 export function withRecent(
   previous: readonly SeenProblem[],
-  current: readonly Problem[],
+  current: readonly Problem[] | undefined,
   nowMs: number,
 ): SeenProblem[] {
   const isRecent = (ms: number): boolean => Math.abs(nowMs - ms) < LINGER_MS;
-  const all = previous
-    .filter(({ severity, seenMs }) => severity !== "notice" && isRecent(seenMs))
-    .map((problem): SeenProblem => ({ ...problem, endedMs: problem.seenMs }));
+  const recent = previous.filter(
+    ({ severity, seenMs }) => severity !== "notice" && isRecent(seenMs),
+  );
+  if (current === undefined) return recent;
+  const all = recent.map((problem): SeenProblem => ({ ...problem, endedMs: problem.seenMs }));
   for (const problem of current) {
     const index = all.findIndex(
       (one) => one.endedMs !== undefined && identity(one) === identity(problem),

@@ -106,6 +106,10 @@ export interface Me extends Partial<Tenant> {
   readonly user: string;
   readonly tenant: string | null;
   readonly seesAllTenants: boolean;
+  /** A node of version 0.15 behind the same load balancer omits these three. */
+  readonly changesAllTenants?: boolean;
+  readonly readableKeys?: readonly string[];
+  readonly changeableKeys?: readonly string[];
   readonly interventions: readonly ("break" | "revoke")[];
 }
 

@@ -1,5 +1,5 @@
 /** Turns the history of one lock into the lanes, bars and marks of its timeline. */
-import { briefOwner } from "../../../base/history-query.ts";
+import { briefOwner, isDigest } from "../../../base/history-query.ts";
 import { groupBy } from "../../../base/collections/group-by.ts";
 import {
   excludes,
@@ -197,7 +197,10 @@ function requestItems(
 
 function subject({ owner, client }: StoredLock): string {
   const name = brief(briefOwner(owner));
-  return client === null ? name : `${name} (${pastClientText(client)})`;
+  if (client === null) return name;
+  return isDigest(owner)
+    ? `${pastClientText(client)} (digest ${name})`
+    : `${name} (${pastClientText(client)})`;
 }
 
 function cause({ actor, detail }: StoredEvent): string {
@@ -206,15 +209,21 @@ function cause({ actor, detail }: StoredEvent): string {
 
 /** One lane per owner. Lock libraries use a new owner for each attempt, so many owners are grouped by client instead. */
 function lanesOf(items: readonly Item[]): Lane[] {
-  const byOwner = sortedGroups(items, ({ owner }) => owner);
-  const isByOwner = byOwner.length <= LANES_MAX;
-  const groups = isByOwner ? byOwner : sortedGroups(items, (of) => clientOf(of) || of.owner);
-  const lanes = groups.map(([title, own]): Lane => {
+  const byOwner = groupBy(items, ({ of }) => of.owner);
+  const isByOwner = byOwner.size <= LANES_MAX;
+  const groups = isByOwner ? byOwner : groupBy(items, ({ of }) => clientOf(of) || of.owner);
+  const lanes = [...groups].map(([title, own]): Lane => {
     const owners = new Set(own.map(({ of }) => of.owner)).size;
     const client = own[0] === undefined ? "" : clientOf(own[0].of);
+    if (isDigest(title) && client !== "")
+      return { title: client, subtitle: `digest ${briefOwner(title)}`, items: own };
     const subtitle = isByOwner ? client : `${owners} ${owners === 1 ? "owner" : "owners"}`;
     return { title: briefOwner(title), subtitle, items: own };
   });
+  // Lanes are sorted by name, so that they keep their places while the timeline moves.
+  lanes.sort(
+    (one, other) => compare(one.title, other.title) || compare(one.subtitle, other.subtitle),
+  );
   if (lanes.length <= LANES_MAX) return lanes;
   const busiest = new Set(
     lanes.toSorted((one, other) => other.items.length - one.items.length).slice(0, LANES_MAX - 1),
@@ -230,13 +239,8 @@ function clientOf({ client }: StoredLock): string {
   return client === null ? "" : client.name || client.address;
 }
 
-/** Groups are sorted by name, so that lanes keep their places while the timeline moves. */
-function sortedGroups(
-  items: readonly Item[],
-  nameOf: (lock: StoredLock) => string,
-): [string, Item[]][] {
-  const groups = groupBy(items, (item) => nameOf(item.of));
-  return [...groups].sort(([one], [other]) => one.localeCompare(other, "en", { numeric: true }));
+function compare(one: string, other: string): number {
+  return one.localeCompare(other, "en", { numeric: true });
 }
 
 const MINUTE_MS = 60_000;

@@ -26,7 +26,7 @@ export function Card<T>({ title, source, aside, controls, loading, children }: P
       {controls}
       {data === undefined ? (
         error === null ? (
-          (loading ?? <p class="empty">{isStale ? "Waiting for the node…" : "Loading…"}</p>)
+          (loading ?? <p class="empty">{isStale ? "Waiting for a response…" : "Loading…"}</p>)
         ) : (
           <Failure source={source} />
         )
@@ -46,7 +46,7 @@ export function Staleness({ source }: { readonly source: Polled<unknown> }): VNo
   return (
     <p class="note warning">
       <b>Stale.</b> {since}
-      {sentence(source.error?.message ?? "waiting for the node")}.
+      {sentence(source.error?.message ?? "waiting for a response")}.
     </p>
   );
 }

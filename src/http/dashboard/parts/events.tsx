@@ -1,6 +1,6 @@
 /** A table of recorded events, newest first. */
 import type { VNode } from "preact";
-import { briefOwner, type StoredEvent } from "../../../base/history-query.ts";
+import { briefOwner, isDigest, type StoredEvent } from "../../../base/history-query.ts";
 import { DATABASES } from "../../../base/limits.ts";
 import { patternOf } from "../../../statistics/name-pattern.ts";
 import { duration, instant, pastClientText, plural } from "../model/format.ts";
@@ -21,6 +21,9 @@ const TONES: Readonly<Record<string, string>> = {
 /** A link to an event shows this much of the timeline before and after it. */
 const AROUND_MS = 5 * 60_000;
 
+const DIGEST_NOTE =
+  "A digest stands for the owner, such as the value of a SET NX lock, which the history does not store because it may be a secret. Equal digests mean the same owner.";
+
 interface Props {
   readonly events: readonly StoredEvent[];
   readonly hasKeys: boolean;
@@ -34,7 +37,7 @@ interface Props {
 export function EventTable({ events, hasKeys, empty, note, covered }: Props): VNode {
   const distinct = (event: StoredEvent, field: "key" | "owner"): number =>
     new Set((covered?.(event) ?? []).map((one) => one[field])).size;
-  return (
+  const table = (
     <Table
       rows={events.toReversed()}
       id={({ stream, sequence }) => `${stream} ${sequence}`}
@@ -69,14 +72,28 @@ export function EventTable({ events, hasKeys, empty, note, covered }: Props): VN
       ]}
     />
   );
+  return (
+    <>
+      {table}
+      {events.some(({ owner }) => isDigest(owner)) && <p class="muted">{DIGEST_NOTE}</p>}
+    </>
+  );
 }
 
 function ownerCell({ kind, owner, client }: StoredEvent, owners: number): VNode | null {
   if (kind === "admin") return null;
   if (owners > 1) return <span class="muted">{plural(owners, "owner")}</span>;
+  if (isDigest(owner)) {
+    return (
+      <>
+        <bdi class="text">{pastClientText(client) || "Unknown client"}</bdi>
+        <div class="muted">digest {briefOwner(owner)}</div>
+      </>
+    );
+  }
   return (
     <>
-      <UserText text={briefOwner(owner)} />
+      <UserText text={owner} />
       <div class="muted">{pastClientText(client)}</div>
     </>
   );

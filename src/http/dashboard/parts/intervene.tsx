@@ -2,12 +2,14 @@
 import type { VNode } from "preact";
 import { useRef, useState } from "preact/hooks";
 import { ApiError, getLock, intervene } from "../api.ts";
-import { brief, clientText, duration, plural, sentence } from "../model/format.ts";
+import { brief, clientText, duration, lockText, plural, sentence } from "../model/format.ts";
 import { mayHaveTakenEffect } from "../model/outcome.ts";
 import type { Holder, LockName, Me } from "../model/responses.ts";
+import { mayChange } from "../model/permissions.ts";
 import { FAST_MS, usePoll } from "../poll.ts";
 import { Staleness } from "./card.tsx";
 import { Dialog } from "./dialog.tsx";
+import { HolderWarning } from "./holder-warning.tsx";
 
 export interface Intent {
   readonly verb: "revoke" | "break";
@@ -30,7 +32,8 @@ interface ButtonsProps {
 }
 
 export function InterveneButtons({ name, me, ask }: ButtonsProps): VNode {
-  const verbs = (["revoke", "break"] as const).filter((verb) => me?.interventions.includes(verb));
+  const allowed = me !== undefined && mayChange(me, name) ? me.interventions : [];
+  const verbs = (["revoke", "break"] as const).filter((verb) => allowed.includes(verb));
   return (
     <div class="buttons">
       {verbs.map((verb) => (
@@ -46,13 +49,48 @@ export function InterveneButtons({ name, me, ask }: ButtonsProps): VNode {
   );
 }
 
+/** Returns the function that opens the dialog, and the element that shows the dialog and then its outcome. */
+export function useIntervention(refresh: () => void): [(intent: Intent) => void, VNode] {
+  const [intent, setIntent] = useState<Intent | null>(null);
+  const [outcome, setOutcome] = useState("");
+  const ask = (wanted: Intent): void => {
+    setOutcome(`Cancelled. The lock ${lockText(wanted.name)} was not changed.`);
+    setIntent(wanted);
+  };
+  const element = (
+    <div class="outcome">
+      {intent !== null && (
+        <InterveneDialog
+          intent={intent}
+          report={setOutcome}
+          onDone={refresh}
+          onClose={() => setIntent(null)}
+        />
+      )}
+      <div role="status">
+        {intent === null && outcome !== "" && (
+          <p class="card">
+            <span>{outcome}</span>
+            <button class="small" onClick={() => setOutcome("")}>
+              Dismiss
+            </button>
+          </p>
+        )}
+      </div>
+    </div>
+  );
+  return [ask, element];
+}
+
 interface Props {
   readonly intent: Intent;
+  /** Receives the state of the request, also after the dialog has closed. */
+  readonly report: (outcome: string) => void;
   readonly onDone: () => void;
   readonly onClose: () => void;
 }
 
-export function InterveneDialog({ intent: { verb, name }, onDone, onClose }: Props): VNode {
+function InterveneDialog({ intent: { verb, name }, report, onDone, onClose }: Props): VNode {
   // The lock may have changed hands since the page was refreshed.
   const lock = usePoll("", async (signal) => getLock(name, signal), FAST_MS);
   const [reason, setReason] = useState("");
@@ -71,6 +109,7 @@ export function InterveneDialog({ intent: { verb, name }, onDone, onClose }: Pro
   const send = async (close: () => void): Promise<void> => {
     if (targets.length === 0) return;
     setSending(true);
+    report(`The request to ${verb} ${lockText(name)} has been sent…`);
     try {
       for (const { token } of targets) {
         await intervene(verb, name, { token, reason }).catch((thrown: unknown) => {
@@ -78,22 +117,25 @@ export function InterveneDialog({ intent: { verb, name }, onDone, onClose }: Pro
           if (!hasLeft || targets.length === 1) throw thrown;
         });
       }
+      report(
+        verb === "break"
+          ? `The lock ${lockText(name)} was taken from ${targetsText(targets)}.`
+          : `The request to release ${lockText(name)} was sent to ${targetsText(targets)}.`,
+      );
       close();
     } catch (thrown) {
       const error = thrown instanceof ApiError ? thrown : new ApiError(0, "", String(thrown));
       const isUnknown = mayHaveTakenEffect(error);
-      setFailure(
-        `${sentence(error.message)}.${isUnknown ? " The request may have taken effect: check the holder before you retry." : ""}`,
-      );
+      const text = `${sentence(error.message)}.${isUnknown ? " The request may have taken effect: check the holder before you retry." : ""}`;
+      setFailure(text);
+      report(`The request to ${verb} ${lockText(name)} has failed. ${text}`);
       setSending(false);
     }
     lock.refresh();
     onDone();
   };
-  const inDb = name.db === 0 ? "" : ` in database ${name.db}`;
-  const where = name.tenant === "" ? inDb : ` of tenant ${name.tenant}`;
   return (
-    <Dialog title={`${sentence(verb)} ${brief(name.key)}${where}?`} onClose={onClose}>
+    <Dialog title={`${sentence(verb)} ${lockText(name)}?`} onClose={onClose}>
       {(close) => (
         <form
           onSubmit={(event) => {
@@ -104,6 +146,7 @@ export function InterveneDialog({ intent: { verb, name }, onDone, onClose }: Pro
           <p class="note">
             {lock.data === undefined ? "Checking the current holder…" : holdersText(holders)}
           </p>
+          <HolderWarning name={name} holders={holders} />
           {isChoice && (
             <label class="field">
               Holder to {verb}
@@ -177,12 +220,15 @@ function holdersText([first, ...others]: readonly Holder[]): string {
   return `Held by ${holderText(first)} for ${duration(first.sinceMs)}${more}.`;
 }
 
-function effectText(verb: Intent["verb"], targets: readonly Holder[], others: number): string {
+function targetsText(targets: readonly Holder[]): string {
   const [first] = targets;
-  const who =
-    first !== undefined && targets.length === 1
-      ? `${brief(first.owner)} (token ${first.token})`
-      : plural(targets.length, "holder");
+  return first !== undefined && targets.length === 1
+    ? `${brief(first.owner)} (token ${first.token})`
+    : plural(targets.length, "holder");
+}
+
+function effectText(verb: Intent["verb"], targets: readonly Holder[], others: number): string {
+  const who = targetsText(targets);
   const effect =
     verb === "break" ? `This takes the lock from ${who}.` : `This asks ${who} to release the lock.`;
   return others === 0 ? effect : `${effect} It does not affect ${plural(others, "other holder")}.`;

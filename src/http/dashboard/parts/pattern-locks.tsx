@@ -3,30 +3,22 @@ import type { VNode } from "preact";
 import type { PatternStats } from "../../../admin/lock-stats.ts";
 import { withoutAddresses } from "../../../statistics/name-folding.ts";
 import { exampleOf, patternOf } from "../../../statistics/name-pattern.ts";
-import { get } from "../api.ts";
-import { lockId } from "../lock-scan.ts";
+import type { Context } from "../context.ts";
+import { ALL_LOCKS, lockId, scanLocks } from "../lock-scan.ts";
 import { clientText, count, duration } from "../model/format.ts";
-import type { LockPage } from "../model/responses.ts";
+import { bytesOf } from "../model/search.ts";
 import { SLOW_MS, usePoll } from "../poll.ts";
+import { href } from "../route.ts";
 import { Card } from "./card.tsx";
 import { KeyLink } from "./contended-locks.tsx";
+import { Snapshot } from "./snapshot.tsx";
 import { Table } from "./table.tsx";
 
-const LOADED_MAX = 200;
-const SCANNED_MAX = 5_000;
-
 interface Props {
+  readonly context: Context;
   readonly row: PatternStats;
   /** The other patterns of the same database. */
   readonly others: readonly PatternStats[];
-}
-
-/** Converts the API's notation to bytes, which the rules take. They treat all non-ASCII bytes alike. */
-function bytesOf(text: string): string {
-  return text.replaceAll(/\\x([\da-f]{2})|\\\\|\P{ASCII}/gu, (found, hex?: string) => {
-    if (hex !== undefined) return String.fromCharCode(parseInt(hex, 16));
-    return found === "\\\\" ? "\\" : "\xff".repeat(new TextEncoder().encode(found).length);
-  });
 }
 
 const shapeOf = (key: string): string => withoutAddresses(patternOf(bytesOf(key)));
@@ -34,30 +26,35 @@ const shapeOf = (key: string): string => withoutAddresses(patternOf(bytesOf(key)
 const shapeOfRow = ({ pattern }: PatternStats): string =>
   withoutAddresses(patternOf(exampleOf(bytesOf(pattern ?? ""), "1234")));
 
-export function PatternLocks({ row, others }: Props): VNode {
-  const { tenant, db, pattern } = row;
-  const query = {
-    ...(tenant === null ? { db } : { tenant }),
-    ...{ match: pattern ?? "", escaped: true, count: LOADED_MAX, scan: SCANNED_MAX },
-  };
-  const page = usePoll(
-    JSON.stringify(query),
-    async (signal) => get<LockPage>("v1/locks", query, signal),
-    SLOW_MS,
-  );
+export function PatternLocks({ context, row, others }: Props): VNode {
+  const glob = row.pattern ?? "";
+  const place = { tenant: row.tenant ?? "", db: row.tenant === null ? String(row.db) : "" };
   // As a glob, `order:*` also matches the names of `order:*:payment`.
   const [own, foreign] = [shapeOfRow(row), new Set(others.map(shapeOfRow))];
-  const belongs = ({ key }: { readonly key: string }): boolean =>
+  const has = (key: string): boolean =>
     shapeOf(key) === own || (row.merged === 1 && !foreign.has(shapeOf(key)));
+  const scan = { ...ALL_LOCKS, ...place, pattern: { glob, has } };
+  const batch = usePoll(
+    JSON.stringify(scan),
+    async (signal) => scanLocks(scan, context.me.data, signal, () => undefined),
+    ({ isCostly }) => (isCostly ? null : SLOW_MS),
+  );
   return (
-    <Card title="Held now" source={page}>
-      {({ locks, cursor }) => (
+    <Card title="Held now" source={batch} aside={<Snapshot batch={batch} />}>
+      {({ locks, next }) => (
         <>
-          {cursor !== "0" && <p class="note">Partial list. Search the Locks page for more.</p>}
+          {next !== null && (
+            <p class="note">
+              <b>Partial list.</b>{" "}
+              <a href={href("locks", { ...place, search: glob })}>Search all locks</a> for more.
+            </p>
+          )}
           <Table
-            rows={locks.filter(belongs)}
+            rows={locks}
             id={lockId}
-            empty="No held lock of this pattern was found."
+            empty={
+              next === null ? "No held lock of this pattern was found." : "Nothing found so far."
+            }
             columns={[
               {
                 title: "Lock",

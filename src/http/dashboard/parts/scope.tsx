@@ -1,15 +1,29 @@
-/** Says which namespaces a list of locks leaves out. */
+/** Says which keys and namespaces a list of locks leaves out. */
 import type { VNode } from "preact";
 import type { Context } from "../context.ts";
+import { brief } from "../model/format.ts";
 import { href } from "../route.ts";
 
-export function ScopeNote({
-  context: { me, isConfined, tenant, params },
-  view,
-}: {
+interface Props {
   readonly context: Context;
   readonly view: string;
-}): VNode | null {
+}
+
+export function ScopeNote({ context, view }: Props): VNode {
+  const keys = context.me.data?.readableKeys ?? ["*"];
+  return (
+    <>
+      {!keys.includes("*") && (
+        <p class="muted">
+          This user may see only the keys <bdi class="text">{brief(keys.join(" "))}</bdi>.
+        </p>
+      )}
+      <Namespaces context={context} view={view} />
+    </>
+  );
+}
+
+function Namespaces({ context: { me, isConfined, tenant, params }, view }: Props): VNode | null {
   if (isConfined) return null;
   const { db = "" } = params;
   if (tenant === "" && db === "") {

@@ -80,7 +80,7 @@ export function TimelineChart({
       <div class="timeline">
         <div class="labels">
           {lanes.map(({ title, subtitle }) => (
-            <div key={title} title={brief(title)}>
+            <div key={`${title} ${subtitle}`} title={brief(title)}>
               <bdi class="text">{brief(title)}</bdi>
               {subtitle !== "" && <bdi class="muted">{brief(subtitle)}</bdi>}
             </div>
@@ -115,7 +115,7 @@ export function TimelineChart({
             </div>
           ))}
           {lanes.map((lane) => (
-            <div key={lane.title} class="lane">
+            <div key={`${lane.title} ${lane.subtitle}`} class="lane">
               {lane.items.map(draw)}
             </div>
           ))}

@@ -1,13 +1,13 @@
 /** The page of one lock: its holders, its queue and its history. */
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
 import { findLock, getLock } from "../api.ts";
 import type { Context } from "../context.ts";
 import { lockId } from "../lock-scan.ts";
 import { brief, clientText, count, duration, plural, remaining } from "../model/format.ts";
 import type { Holder, Intervention, LockDetails, LockName, Waiter } from "../model/responses.ts";
 import { Card } from "../parts/card.tsx";
-import { InterveneButtons, InterveneDialog, type Intent } from "../parts/intervene.tsx";
+import { HolderWarning } from "../parts/holder-warning.tsx";
+import { InterveneButtons, useIntervention } from "../parts/intervene.tsx";
 import { Table } from "../parts/table.tsx";
 import { UserText } from "../parts/text.tsx";
 import { FAST_MS, SLOW_MS, usePoll } from "../poll.ts";
@@ -23,7 +23,7 @@ export function LockPage({
 }): VNode {
   const name = { tenant, db: Number(params["db"] ?? 0), key: params["key"] ?? "" };
   const lock = usePoll(JSON.stringify(name), async (signal) => getLock(name, signal), FAST_MS);
-  const [intent, setIntent] = useState<Intent | null>(null);
+  const [ask, intervention] = useIntervention(lock.refresh);
   const { data } = lock;
   const isHeld = (data?.holders.length ?? 0) > 0;
   return (
@@ -42,8 +42,9 @@ export function LockPage({
           <span class="badge">database {name.db}</span>
         )}
         {tenant !== "" && <span class="badge">tenant {tenant}</span>}
-        {isHeld && <InterveneButtons name={name} me={me.data} ask={setIntent} />}
+        {isHeld && <InterveneButtons name={name} me={me.data} ask={ask} />}
       </div>
+      <HolderWarning name={name} holders={data?.holders ?? []} />
       {!isConfined && <OtherLocks name={name} />}
       {!isConfined && data === null && me.data?.seesAllTenants === false && (
         <p class="note">This user may not see whether a tenant has a lock of this name.</p>
@@ -75,15 +76,7 @@ export function LockPage({
         </Card>
       </div>
       {!isHistoryOff && <LockHistory name={name} params={params} />}
-      {intent !== null && (
-        <InterveneDialog
-          intent={intent}
-          onDone={lock.refresh}
-          onClose={() => {
-            setIntent(null);
-          }}
-        />
-      )}
+      {intervention}
     </>
   );
 }

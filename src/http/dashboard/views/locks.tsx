@@ -3,19 +3,20 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { DATABASES } from "../../../base/limits.ts";
 import type { Context } from "../context.ts";
-import { lockId, ownRate, scanLocks, type Batch, type Scan } from "../lock-scan.ts";
-import { brief, clientText, clock, count, duration, plural, remaining } from "../model/format.ts";
+import { lockId, scanLocks, type Batch, type Scan } from "../lock-scan.ts";
+import { brief, clientText, count, duration, plural, remaining } from "../model/format.ts";
 import type { ListedLock } from "../model/responses.ts";
 import { Card } from "../parts/card.tsx";
-import { FreeLock } from "../parts/free-lock.tsx";
-import { InterveneButtons, InterveneDialog, type Intent } from "../parts/intervene.tsx";
+import { InterveneButtons, useIntervention, type Intent } from "../parts/intervene.tsx";
 import { PAGE_SIZE, paged } from "../parts/pager.tsx";
 import { ScopeNote } from "../parts/scope.tsx";
 import { SearchField } from "../parts/search-field.tsx";
+import { Snapshot } from "../parts/snapshot.tsx";
 import { Table, type Order } from "../parts/table.tsx";
 import { ListedLink } from "../parts/text.tsx";
 import { FAST_MS, SLOW_MS, usePoll } from "../poll.ts";
 import { changeParams } from "../route.ts";
+import { PastLocks } from "./past-locks.tsx";
 
 const COLLATOR = new Intl.Collator("en", { numeric: true });
 
@@ -45,7 +46,6 @@ export function LocksPage({ context }: { readonly context: Context }): VNode {
     db,
     cursor,
     onlyQueued: queued === "1",
-    rate: ownRate(context),
   };
   const subject = JSON.stringify(scan);
   const [partial, setPartial] = useState({
@@ -53,15 +53,15 @@ export function LocksPage({ context }: { readonly context: Context }): VNode {
     locks: [] as readonly ListedLock[],
     examined: 0,
   });
-  const [intent, setIntent] = useState<Intent | null>(null);
   const batch = usePoll(
     subject,
     async (signal) =>
-      scanLocks(scan, signal, (locks, examined) => {
+      scanLocks(scan, context.me.data, signal, (locks, examined) => {
         setPartial({ subject, locks, examined });
       }),
     ({ isCostly, next }) => (isCostly ? null : next === null ? FAST_MS : SLOW_MS),
   );
+  const [ask, intervention] = useIntervention(batch.refresh);
   const order: Order = {
     by: sort.replace(/^-/, ""),
     isDescending: sort.startsWith("-"),
@@ -71,7 +71,7 @@ export function LocksPage({ context }: { readonly context: Context }): VNode {
     },
   };
   const table = (rows: readonly ListedLock[], empty: string): VNode => (
-    <LockTable rows={rows} context={context} order={order} empty={empty} ask={setIntent} />
+    <LockTable rows={rows} context={context} order={order} empty={empty} ask={ask} />
   );
   const progress = partial.subject === subject && (
     <>
@@ -79,14 +79,7 @@ export function LocksPage({ context }: { readonly context: Context }): VNode {
       {table(partial.locks.slice(0, PAGE_SIZE), "Nothing found yet.")}
     </>
   );
-  const paused = batch.data?.isCostly === true && (
-    <div class="buttons">
-      <span class="badge warning" title="This list is too costly to refresh automatically.">
-        Snapshot from {clock(batch.updatedMs)}
-      </span>
-      <button onClick={batch.refresh}>Refresh</button>
-    </div>
-  );
+  const isLookup = scan.search !== "" && scan.owner + cursor === "" && !scan.onlyQueued;
 
   return (
     <>
@@ -94,7 +87,7 @@ export function LocksPage({ context }: { readonly context: Context }): VNode {
       <Card
         title={tenant === "" ? "Locks" : `Locks of tenant ${tenant}`}
         source={batch}
-        aside={paused}
+        aside={<Snapshot batch={batch} />}
         controls={<Filters scan={{ ...scan, search, owner }} />}
         loading={progress || undefined}
       >
@@ -103,7 +96,6 @@ export function LocksPage({ context }: { readonly context: Context }): VNode {
           return (
             <>
               <ScopeNote context={context} view="locks" />
-              <FreeLock context={context} scan={scan} batch={data} />
               <Coverage batch={data} isFirst={cursor === ""} />
               {table(
                 rows,
@@ -116,15 +108,10 @@ export function LocksPage({ context }: { readonly context: Context }): VNode {
           );
         }}
       </Card>
-      {intent !== null && (
-        <InterveneDialog
-          intent={intent}
-          onDone={batch.refresh}
-          onClose={() => {
-            setIntent(null);
-          }}
-        />
+      {isLookup && !context.isHistoryOff && (
+        <PastLocks scan={scan} listed={batch.data?.locks ?? []} />
       )}
+      {intervention}
     </>
   );
 }

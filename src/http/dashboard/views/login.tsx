@@ -9,10 +9,10 @@ interface Props {
   /** Called after a successful login. */
   readonly onDone: () => void;
   /** Absent if the dashboard shows nothing without a login. */
-  readonly onCancel?: (() => void) | undefined;
+  readonly onSkip?: (() => void) | undefined;
 }
 
-export function LoginPage({ onDone, onCancel }: Props): VNode {
+export function LoginPage({ onDone, onSkip }: Props): VNode {
   const [failure, setFailure] = useState("");
   const submit = async (form: HTMLFormElement): Promise<void> => {
     const fields = new FormData(form);
@@ -60,9 +60,9 @@ export function LoginPage({ onDone, onCancel }: Props): VNode {
           </p>
         )}
         <div class="buttons">
-          {onCancel && (
-            <button type="button" onClick={onCancel}>
-              Cancel
+          {onSkip && (
+            <button type="button" onClick={onSkip}>
+              Continue as default
             </button>
           )}
           <button type="submit">Log in</button>

@@ -1,14 +1,15 @@
 /** The Overview: problems, followed by activity, the most contended locks and recent incidents. */
 import type { VNode } from "preact";
 import type { Context } from "../context.ts";
-import { lockId, ownRate, scanLocks } from "../lock-scan.ts";
-import { clock, count, day, duration, sentence } from "../model/format.ts";
+import { ALL_LOCKS, lockId, scanLocks } from "../lock-scan.ts";
+import { clock, count, day, duration, plural, sentence } from "../model/format.ts";
+import { isOpen, type Problem } from "../model/problems.ts";
 import { Card, Staleness } from "../parts/card.tsx";
 import { ScopeNote } from "../parts/scope.tsx";
 import { Table } from "../parts/table.tsx";
 import { ListedLink } from "../parts/text.tsx";
 import { SLOW_MS, usePoll } from "../poll.ts";
-import { href } from "../route.ts";
+import { href, lockHref } from "../route.ts";
 import { ClusterActivity, TenantActivity } from "./activity.tsx";
 import { Incidents } from "./incidents.tsx";
 import { PatternsSummary } from "./patterns.tsx";
@@ -16,6 +17,7 @@ import { PatternsSummary } from "./patterns.tsx";
 type Props = { readonly context: Context };
 
 const QUEUES_SHOWN = 5;
+const STUCK_LOCKS_SHOWN = 5;
 
 export function OverviewPage({ context }: Props): VNode {
   return (
@@ -39,10 +41,11 @@ export function OverviewPage({ context }: Props): VNode {
 function Problems({ context: { problems, checks, cluster, isConfined } }: Props): VNode {
   const stale = checks.find(({ isStale }) => isStale);
   const isKnown = stale === undefined && checks.every(({ data }) => data !== undefined);
-  const isWell = isKnown && problems.every(({ severity }) => severity === "notice");
+  const isWell = isKnown && !problems.some(isOpen);
+  const folded = problems.filter(({ lock }) => lock !== undefined).slice(STUCK_LOCKS_SHOWN);
   const { nodes, groups } = cluster.data ?? {};
   const hidden = isConfined
-    ? "A tenant's user sees only the tenant's own limits."
+    ? "A tenant's user sees only the tenant's own limits and locks."
     : "This user may not see the state of the cluster.";
   return (
     <section class="card" aria-label="Problems">
@@ -68,23 +71,42 @@ function Problems({ context: { problems, checks, cluster, isConfined } }: Props)
             </div>
           </li>
         )}
-        {problems.map(({ severity, text, advice, view, endedMs }, index) => (
-          <li key={index}>
-            <span class={`badge ${severity}`}>{sentence(severity)}</span>
-            <div>
-              {text}
-              <div class="muted">
-                {endedMs === undefined
-                  ? advice
-                  : `Not seen since ${clock(endedMs)}. It stays listed for a minute in case it recurs.`}
-              </div>
-            </div>
-            {view !== undefined && <a href={href(view)}>{sentence(view)}</a>}
-          </li>
-        ))}
+        {problems
+          .filter((one) => !folded.includes(one))
+          .map((problem, index) => (
+            <ProblemItem key={index} problem={problem} />
+          ))}
       </ul>
+      {folded.some(isOpen) && (
+        <p>
+          <a href={href("patterns")}>{plural(folded.filter(isOpen).length, "more stuck lock")}</a>
+        </p>
+      )}
       {!isKnown && stale === undefined && problems.length === 0 && <p class="empty">Checking…</p>}
     </section>
+  );
+}
+
+function ProblemItem({ problem }: { readonly problem: Problem }): VNode {
+  const { severity, text, advice, view, lock, endedMs } = problem;
+  return (
+    <li>
+      {endedMs === undefined ? (
+        <span class={`badge ${severity}`}>{sentence(severity)}</span>
+      ) : (
+        <span class="badge good">Resolved</span>
+      )}
+      <div>
+        {endedMs === undefined ? text : <s>{text}</s>}
+        <div class="muted">
+          {endedMs === undefined
+            ? advice
+            : `This problem was last seen at ${clock(endedMs)}. It stays listed for a minute in case it recurs.`}
+        </div>
+      </div>
+      {view !== undefined && <a href={href(view)}>{sentence(view)}</a>}
+      {lock !== undefined && <a href={lockHref(lock)}>Lock</a>}
+    </li>
   );
 }
 
@@ -95,18 +117,10 @@ function backupText(atMs: number | undefined): string {
 
 function LongestQueues({ context }: Props): VNode {
   const { tenant } = context;
-  const scan = {
-    tenant,
-    search: "",
-    owner: "",
-    db: "",
-    onlyQueued: true,
-    cursor: "",
-    rate: ownRate(context),
-  };
+  const scan = { ...ALL_LOCKS, tenant, onlyQueued: true };
   const batch = usePoll(
     tenant,
-    async (signal) => scanLocks(scan, signal),
+    async (signal) => scanLocks(scan, context.me.data, signal),
     ({ isCostly }) => (isCostly ? 6 : 1) * SLOW_MS,
   );
   return (

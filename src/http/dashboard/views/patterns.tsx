@@ -3,8 +3,7 @@ import type { VNode } from "preact";
 import type { LockStats, PatternStats } from "../../../admin/lock-stats.ts";
 import { leaseAdvice, missingNodesWarning } from "../../../admin/lock-stats.ts";
 import { isLeaseTooShort } from "../../../statistics/lease-warning.ts";
-import { get } from "../api.ts";
-import type { Context } from "../context.ts";
+import { useStats, type Context } from "../context.ts";
 import { brief, count, duration, sentence } from "../model/format.ts";
 import { Card } from "../parts/card.tsx";
 import { ContendedLocks, KeyLink, LockWarnings, PlaceBadges } from "../parts/contended-locks.tsx";
@@ -13,7 +12,6 @@ import { PatternLocks } from "../parts/pattern-locks.tsx";
 import { SearchField } from "../parts/search-field.tsx";
 import { Segments } from "../parts/segments.tsx";
 import { Table, type Column, type Order } from "../parts/table.tsx";
-import { SLOW_MS, usePoll, type Polled } from "../poll.ts";
 import { changeParams, href } from "../route.ts";
 
 type Props = { readonly context: Context };
@@ -51,27 +49,18 @@ const OPTIONAL: readonly NumberField[] = [
   ...(["broken", "lost"] as const),
 ];
 
-function useStats({ tenant }: Context, hour: boolean): Polled<LockStats> {
-  const query = { tenant, hour, allTenants: true, escaped: true };
-  return usePoll(
-    JSON.stringify(query),
-    async (signal) => get<LockStats>("v1/lock-stats", query, signal),
-    SLOW_MS,
-  );
-}
-
 const idOf = ({ tenant, db, pattern }: PatternStats): string =>
   JSON.stringify([tenant, db, pattern]);
 
 export function PatternsPage({ context }: Props): VNode {
   const { tenant, params } = context;
   const { range, sort = "", search = "", pattern: selected, db = "0" } = params;
-  const stats = useStats(context, range === "1h");
+  const stats = useStats(tenant, range === "1h");
   const isHere = (row: PatternStats): boolean =>
     String(row.db) === db && (tenant !== "" || row.tenant === stats.data?.tenant);
   const isShown = (row: PatternStats): boolean =>
     selected === undefined
-      ? (row.pattern ?? "").includes(search)
+      ? (row.pattern ?? "").toLowerCase().includes(search.trim().toLowerCase())
       : row.pattern === selected && isHere(row);
   const here = stats.data?.patterns.filter(isHere) ?? [];
   const one = selected === undefined ? undefined : here.find(isShown);
@@ -146,7 +135,9 @@ export function PatternsPage({ context }: Props): VNode {
           );
         }}
       </Card>
-      {one !== undefined && <PatternLocks row={one} others={here.filter((row) => row !== one)} />}
+      {one !== undefined && (
+        <PatternLocks context={context} row={one} others={here.filter((row) => row !== one)} />
+      )}
     </>
   );
 }
@@ -156,7 +147,7 @@ export function PatternsSummary({ context }: Props): VNode {
   return (
     <Card
       title="Lock patterns"
-      source={useStats(context, false)}
+      source={useStats(tenant)}
       aside={<a href={href("patterns", { tenant })}>All patterns</a>}
     >
       {({ patterns }) => (
