@@ -70,10 +70,19 @@ export class Checks {
       this.#replay.valueOf(db, "get", key) === "1";
     const call = isReset ? callOf(["del", key]) : sent;
     const intent = commandIntent(call, (each) => this.#replay.has(db, each), isWatched);
-    const [first, ...rest] = intent.findings;
+    const [first] = intent.findings;
     if (first === undefined || first.key.length > KEY_BYTES_MAX) return intent;
-    const { seen = 0, counts = {} } = this.#follow(address, db, call, first, isWatched);
-    return { ...intent, findings: [{ ...first, seen: first.seen | seen, counts }, ...rest] };
+    const added = this.#follow(address, db, call, first, isWatched);
+    if (added === null) return intent;
+    const { seen = 0, counts = {} } = added;
+    const { key: name, library } = first;
+    const findings = intent.findings.with(0, {
+      key: name,
+      seen: first.seen | seen,
+      library,
+      counts,
+    });
+    return { findings, use: intent.use, replay: intent.replay };
   }
 
   /** Returns true if the connection watches the command's first key. */
@@ -93,7 +102,7 @@ export class Checks {
     call: Call,
     { key, seen }: Finding,
     isWatched: boolean,
-  ): Partial<Finding> {
+  ): Partial<Finding> | null {
     const replay = this.#replay;
     if (call.name === "hsetnx" || call.name === "hdel") {
       const isHeld = replay.valueOf(db, "hget", key, call.args[2] ?? "") !== null;
@@ -106,36 +115,37 @@ export class Checks {
       replay.takeExpired(db, key, address);
       if (replay.has(db, key)) {
         this.#steps.delete(id);
-        return {};
+        return null;
       }
       this.#steps.set(id, { takenBy, state: "taken" });
       return { counts: { fills: Number(this.#lastRead.get(address) === key) } };
     }
-    const step = this.#steps.get(id);
     if (call.name === "get") {
       if (!isWatched) this.#lastRead.set(address, key);
-      if (step?.state === "taken" && replay.takeExpired(db, key, address)) {
+      const [hasExpired, exists] = [replay.takeExpired(db, key, address), replay.has(db, key)];
+      const step = hasExpired || exists ? this.#steps.get(id) : undefined;
+      if (step?.state === "taken" && hasExpired) {
         // For a lock that is also taken with WATCH, this may be the next attempt.
         const isSure = isWatched && step.takenBy === SEEN.conditional;
         step.state = isSure ? "surely-late" : "late";
         return { counts: isSure ? { late: 1 } : { lateReads: 1 } };
       }
-      if (!replay.has(db, key)) return {};
       if (step?.state === "taken") step.state = "read";
-      return { counts: isWatched ? {} : { reads: 1 } };
+      return exists && !isWatched ? { counts: { reads: 1 } } : null;
     }
-    if (!call.isWrite) return {};
+    if (!call.isWrite) return null;
     if (!changesHold(call)) {
       // A semaphore or a rate limiter may count with WATCH and SET.
+      if (!isWatched || call.name !== "set") return null;
       const [before, after = ""] = [replay.valueOf(db, "get", key) ?? "", call.args[2]];
-      const isCount =
-        isWatched && call.name === "set" && INTEGER.test(before) && INTEGER.test(after);
-      return { seen: isCount ? signOfChange(Number(after) - Number(before)) : 0 };
+      const isCount = INTEGER.test(before) && INTEGER.test(after);
+      return isCount ? { seen: signOfChange(Number(after) - Number(before)) } : null;
     }
-    if (step === undefined) return {};
+    const step = this.#steps.get(id);
+    if (step === undefined) return null;
     const { state } = step;
     step.state = "taken";
-    if (state === "taken") return {};
+    if (state === "taken") return null;
     // The client has not compared the value, and the statistics judge its late DEL.
     if (state !== "read") return { counts: state === "late" ? { lateReads: -1 } : { late: -1 } };
     return isWatched

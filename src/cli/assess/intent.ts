@@ -74,7 +74,9 @@ export function commandIntent(call: Call, isTracked: IsTracked, isWatched: boole
   }
   if (seen === 0 && !isKnown && !changesHold(call) && !LOCK_READS.has(name)) return dataIntent(use);
   const owners = isWrite || name === "hexists" ? args.slice(2, 3) : [];
-  const library = seen === SEEN.written ? null : (libraryOfLock(key, owners)?.name ?? null);
+  // Most requests of a cache come this far, and the search for a library is slow.
+  const isCached = seen === SEEN.written || (name === "get" && !isKnown);
+  const library = isCached ? null : (libraryOfLock(key, owners)?.name ?? null);
   const findings = keys.map((each) => ({
     key: each,
     seen,

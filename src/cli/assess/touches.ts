@@ -51,7 +51,8 @@ const EXAMPLE_BYTES_MAX = 300;
 
 export class Touches {
   all: Touch[] = [];
-  #indexes = new Map<string, number>();
+  /** By command, and then by pattern and database. */
+  #indexes = new Map<string, Map<number, number>>();
   #lengthMax = GROWTH_MAX;
 
   get isFull(): boolean {
@@ -61,10 +62,12 @@ export class Touches {
   /** Returns the position in {@link all}. */
   add(source: Pick<Touch, "db" | "command" | "use">, finding: Finding, requests = 1): number {
     const { db, command, use } = source;
-    const id = `${patternHash(finding.key)} ${db} ${command}`;
-    const index = this.#indexes.get(id) ?? this.all.length;
+    let indexes = this.#indexes.get(command);
+    if (indexes === undefined) this.#indexes.set(command, (indexes = new Map()));
+    const id = patternHash(finding.key) + db * 2 ** 32;
+    const index = indexes.get(id) ?? this.all.length;
     if (index === this.all.length) {
-      this.#indexes.set(id, index);
+      indexes.set(id, index);
       // A slice would keep the whole key alive.
       const key = Buffer.from(finding.key, "latin1").toString("latin1", 0, EXAMPLE_BYTES_MAX);
       const evidence = { seen: 0, library: null, counts: noCounts(), requests: 0 };
@@ -144,7 +147,7 @@ export function noCounts(): Counts {
 }
 
 export function addCounts(sum: Counts, counts: Partial<Counts>): void {
-  for (const name of COUNTS) sum[name] += counts[name] ?? 0;
+  for (const name of Object.keys(counts) as (keyof Counts)[]) sum[name] += counts[name] ?? 0;
 }
 
 function absorb(touch: Touch, { seen, library, counts }: Finding, requests: number): void {

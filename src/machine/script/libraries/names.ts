@@ -26,6 +26,12 @@ const COMPANIONS = LIBRARIES.flatMap((library) =>
   (library.companions ?? []).map((rule) => ({ library, rule, pattern: compile(rule.template) })),
 );
 
+/** Rules out most names in one test. `assess` and `import` ask about every key of a cache. */
+const ANY_COMPANION = new RegExp(
+  COMPANIONS.map(({ pattern }) => pattern.source.replaceAll(/\?<\w+>/g, "?:")).join("|"),
+  "s",
+);
+
 const LOCK_KEYS = LIBRARIES.flatMap((library) =>
   (library.lockKeys ?? [])
     .filter(({ isAmbiguous }) => isAmbiguous !== true)
@@ -34,6 +40,7 @@ const LOCK_KEYS = LIBRARIES.flatMap((library) =>
 
 /** Returns null unless a library may use this key or channel besides a lock. */
 export function companionOf(name: string): CompanionName | null {
+  if (!ANY_COMPANION.test(name)) return null;
   const matches = COMPANIONS.filter(({ pattern }) => pattern.test(name));
   const [first] = matches;
   if (first === undefined) return null;
