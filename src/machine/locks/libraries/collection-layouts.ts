@@ -120,6 +120,10 @@ const WRITE_MARKER = "__write__";
 /** A permit of redis-semaphore's MultiSemaphore: the default identifier, which is a UUID, and an index. */
 const PERMIT = /^([\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12})_\d+$/;
 
+export function ownerOfMember(member: string): string {
+  return PERMIT.exec(member)?.[1] ?? member;
+}
+
 /** Scores from this value up are taken as Unix times in milliseconds. It is a date in 2001. */
 const TIMESTAMP_MIN = 1e12;
 
@@ -144,7 +148,7 @@ class SortedSetLayout implements Layout {
   }
 
   ownerOf(member: string): string | null {
-    return member === WRITE_MARKER ? null : (PERMIT.exec(member)?.[1] ?? member);
+    return member === WRITE_MARKER ? null : ownerOfMember(member);
   }
 
   claimOf(owner: string): Claim | null {
