@@ -38,7 +38,11 @@ export class Assessment {
     if (isScript(call)) this.scripts += 1;
     if (calls.length > 0) this.scriptsWithCalls += 1;
     const intent = isScript(call)
-      ? this.#scriptIntents.intentOf(call, calls, isTracked)
+      ? this.#checks.completeScript(
+          address,
+          db,
+          this.#scriptIntents.intentOf(call, calls, isTracked),
+        )
       : this.#checks.intentOf(address, db, call);
     if (intent.findings.some(({ seen }) => (seen & (SEEN.conditional | SEEN.tested)) !== 0))
       replay.open(db);

@@ -72,17 +72,15 @@ export class Checks {
     const intent = commandIntent(call, (each) => this.#replay.has(db, each), isWatched);
     const [first] = intent.findings;
     if (first === undefined || first.key.length > KEY_BYTES_MAX) return intent;
-    const added = this.#follow(address, db, call, first, isWatched);
-    if (added === null) return intent;
-    const { seen = 0, counts = {} } = added;
-    const { key: name, library } = first;
-    const findings = intent.findings.with(0, {
-      key: name,
-      seen: first.seen | seen,
-      library,
-      counts,
-    });
-    return { findings, use: intent.use, replay: intent.replay };
+    return completed(intent, this.#follow(address, db, call, first, isWatched));
+  }
+
+  /** Adds to a script's intent if its connection has read the key before, as `owned()` does before `release()`. */
+  completeScript(address: string, db: number, intent: Intent): Intent {
+    const [first] = intent.findings;
+    return first
+      ? completed(intent, this.#changed(`${db} ${address} ${first.key}`, false))
+      : intent;
   }
 
   /** Returns true if the connection watches the command's first key. */
@@ -141,15 +139,29 @@ export class Checks {
       const isCount = INTEGER.test(before) && INTEGER.test(after);
       return isCount ? { seen: signOfChange(Number(after) - Number(before)) } : null;
     }
+    return this.#changed(id, isWatched);
+  }
+
+  /** The connection has tried to release or renew the key. */
+  #changed(id: string, isWatched: boolean): Partial<Finding> | null {
     const step = this.#steps.get(id);
     if (step === undefined) return null;
     const { state } = step;
     step.state = "taken";
     if (state === "taken") return null;
-    // The client has not compared the value, and the statistics judge its late DEL.
+    // The client has gone on after its late read, so the statistics count that request.
     if (state !== "read") return { counts: state === "late" ? { lateReads: -1 } : { late: -1 } };
     return isWatched
       ? { seen: SEEN.ownerChecked, counts: { checks: 1 } }
       : { counts: { checks: 1, reads: -1 } };
   }
+}
+
+function completed(intent: Intent, added: Partial<Finding> | null): Intent {
+  const [first] = intent.findings;
+  if (first === undefined || added === null) return intent;
+  const { key, seen, library } = first;
+  const finding = { key, seen: seen | (added.seen ?? 0), library, counts: added.counts ?? {} };
+  const { use, replay, hasOtherWrites = false } = intent;
+  return { findings: intent.findings.with(0, finding), use, hasOtherWrites, replay };
 }

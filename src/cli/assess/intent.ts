@@ -96,7 +96,7 @@ export class ScriptIntents {
   intentOf(script: Call, calls: readonly Call[], isTracked: IsTracked): Intent {
     const isHelper = (key = ""): boolean => isCompanion(key, script.keys);
     const own = calls.filter(({ keys: [key], use }) => use !== null && !isHelper(key));
-    if (own.length === 0) return dataIntent(null);
+    if (calls.length === 0) return dataIntent(null);
     const data = own.filter(({ use }) => use !== "messages");
     const allKeys = [...new Set(data.flatMap((call) => call.keys))];
     const isQueue = data.some(({ use }) => use === "queue");
@@ -109,6 +109,12 @@ export class ScriptIntents {
     const body = script.name === "eval" || script.name === "eval_ro" ? text : null;
     const sha = body === null ? text.slice(0, 40).toLowerCase() : HASHES.sha1(body);
     const { library, purpose } = identifyCall({ sha, body, keys: script.keys, args });
+    if (own.length === 0) {
+      // Redisson has looked up a permit's lease, and has not returned the permit to the semaphore.
+      const isLate = purpose === "release" && calls.some(({ name }) => name === "zscore");
+      const findings = [{ key: script.keys[0] ?? "", seen: 0, library, counts: { late: 1 } }];
+      return isLate ? { findings, use: "data", replay: null } : dataIntent(null);
+    }
     if (allKeys.length > KEYS_MAX && library === null) return dataIntent(use);
     const keys = allKeys.slice(0, KEYS_MAX);
     if (purpose === "acquire") this.#noteAcquireScript(sha);
@@ -136,7 +142,7 @@ export class ScriptIntents {
       // A semaphore that only counts has no holds that the replay could follow.
       const isTested = keys.length === 1 && onKey[0]?.isWrite === false;
       if (purpose === "configure" || (counted !== 0 && (library !== null || isTested))) {
-        const outcome = counted === SEEN.decremented ? { grants: 1 } : { released: 1 };
+        const outcome = (counted & SEEN.decremented) !== 0 ? { grants: 1 } : { released: 1 };
         const counts = purpose === "configure" ? {} : outcome;
         findings.push({ key, seen: counted | (isTested ? SEEN.tested : 0), library, counts });
         continue;
@@ -151,9 +157,12 @@ export class ScriptIntents {
     const writes = calls
       .filter(({ isWrite, keys: [key] }) => isWrite && (isReplayed(key) || isHelper(key)))
       .map((call) => (taken.includes(call.keys[0] ?? "") ? asConditional(call) : call.args));
-    // Redis has changed the lock, so the request was not late, whatever the replay finds.
+    // Redis has changed the lock, so the request was not late, unless it removes its member without a check.
+    const owners = data[0]?.name === "zrem" ? args : [];
     const replay =
-      tracked.length + taken.length > 0 ? { keys: script.keys, owners: [], writes } : null;
+      tracked.length + taken.length + owners.length > 0
+        ? { keys: script.keys, owners, writes }
+        : null;
     const others = changes.filter((call) => !findings.some(({ key }) => key === call.keys[0]));
     const counters = others.filter((call) => call.use === "counters");
     if (taken.length > 0) {

@@ -99,7 +99,7 @@ function overruns(patterns: readonly (PatternReport & { reason?: string })[]): s
     .filter(({ late }) => late > 0)
     .map((row) => {
       const { late, grants, leaseMs } = row;
-      return `! ${fullNameOf(row)}${"reason" in row ? ", if it is a lock" : ""}: ${late} of ${plural(grants, "hold")} outlived the lease of ${time(leaseMs)}.`;
+      return `! ${fullNameOf(row)}${"reason" in row ? ", if it is a lock" : ""}: ${late} of ${plural(grants, "hold")} outlived the lease${leaseMs === null ? "" : ` of ${time(leaseMs)}`}.`;
     });
   if (lines.length === 0) return ["No hold was seen to outlive its lease."];
   return [

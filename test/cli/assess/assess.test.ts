@@ -230,6 +230,16 @@ suite("migration/assess", (test) => {
     }
   });
 
+  test("a read before a release script counts one overrun, whether or not the script follows", () => {
+    for (const late of ["", release(1_500, A, "job", "me", false)]) {
+      const report = assessed([
+        take(0, A, "job") + line(1_500, A, "GET job") + late,
+        take(1_600, B, "job", "you") + line(1_700, B, "GET job") + release(1_700, B, "job", "you"),
+      ]);
+      assert.equal(locks(report), ["job 2 1"]);
+    }
+  });
+
   test("a key that is taken with WATCH is a lock, a count above 1 is unsure, and an optimistic update is neither", () => {
     const change = (key: string, command: string): string =>
       steps(0, A, `WATCH ${key}, GET ${key}, MULTI, ${command}, EXEC`);
