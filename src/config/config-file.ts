@@ -22,9 +22,17 @@ export type ParsedFile =
   | { readonly ok: true; readonly lines: readonly FileLine[] }
   | { readonly ok: false; readonly number: number; readonly problem: string };
 
-/** Follows the name of a file for which {@link utf8Bytes} has returned null. */
-export const NOT_UTF8 =
-  "is not UTF-8 text; save it as UTF-8, and not as UTF-16, which Windows also calls Unicode";
+const LINE_END = /\r\n|\n|\r/;
+
+/** Returns the words that follow the name of a file for which {@link utf8Bytes} has returned null. */
+export function notUtf8(file: Uint8Array): string {
+  const bytes = Buffer.from(file).toString("latin1");
+  if (/^(\xff\xfe|\xfe\xff|[^\0]\0|\0[^\0])/.test(bytes))
+    return "is not UTF-8 text; save it as UTF-8, and not as UTF-16, which Windows also calls Unicode";
+  const lines = bytes.split(LINE_END);
+  const number = 1 + lines.findIndex((line) => utf8Bytes(Buffer.from(line, "latin1")) === null);
+  return `is not UTF-8 text: line ${number} has an invalid byte; correct that line, or save the file as UTF-8`;
+}
 
 /** Returns the file without a byte-order mark, with one character per byte, or null if it is not UTF-8 text. */
 export function utf8Bytes(file: Uint8Array): string | null {
@@ -40,7 +48,7 @@ export function utf8Bytes(file: Uint8Array): string | null {
 /** Parses the file's text, which has one character per byte (see {@link utf8Bytes}). Accepts all line endings. */
 export function parseConfigFile(bytes: string): ParsedFile {
   const lines: FileLine[] = [];
-  for (const [index, raw] of bytes.split(/\r\n|\n|\r/).entries()) {
+  for (const [index, raw] of bytes.split(LINE_END).entries()) {
     // `trim` alone would remove the byte A0, which ends UTF-8 characters such as à.
     const line = raw.trimStart().replace(/(?!(?<=[\x80-\xff])\xa0)\s+$/, "");
     if (line === "" || line.startsWith("#")) continue;

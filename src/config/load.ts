@@ -12,7 +12,7 @@ import { assert } from "../base/assert.ts";
 import { withoutUrls } from "../base/hide-login.ts";
 import type { PeerAddress } from "../base/ports.ts";
 import { REPLICA_COUNTS } from "../base/replica-counts.ts";
-import { NOT_UTF8, parseConfigFile, utf8Bytes } from "./config-file.ts";
+import { notUtf8, parseConfigFile, utf8Bytes, type FileLine } from "./config-file.ts";
 import type { Configuration } from "./configuration.ts";
 import { buildConfiguration } from "./configuration.ts";
 import { DIRECTIVE_NAMES, NO_CLIENT_DEFAULTS, takeDirectives } from "./file-directives.ts";
@@ -22,7 +22,7 @@ import { environmentName, EXEC_VARIABLES, findOption, OPTIONS } from "./options.
 import { judgeRedisLine, REDIS_DIRECTIVES } from "./redis-conf.ts";
 import { retentionDoubt } from "./retention.ts";
 import { strayArgument } from "./stray-argument.ts";
-import { unknownLine, unknownName } from "./unknown-name.ts";
+import { describeUnknownLines, unknownName } from "./unknown-name.ts";
 import type { OptionValue } from "./values.ts";
 import { showDuration, showSize } from "./quantities.ts";
 import { fromBytes, parseValue, quote, toBytes } from "./values.ts";
@@ -106,7 +106,7 @@ class Loader {
         values,
         given: new Set(settings.keys()),
         password,
-        passwordSource: passwordSource(settings),
+        passwordSource: passwordSource(settings, password),
         workingDirectory: this.#input.workingDirectory,
         client: this.#client,
         ignoredLines: this.#ignoredLines,
@@ -168,26 +168,19 @@ class Loader {
     const bytes = this.#read(path, "configuration file");
     if (bytes instanceof Problem) return bytes;
     const content = utf8Bytes(bytes);
-    if (content === null) return new Problem(`the configuration file ${path} ${NOT_UTF8}`);
+    if (content === null) return new Problem(`the configuration file ${path} ${notUtf8(bytes)}`);
     const file = parseConfigFile(content);
     const parsed = file.ok ? takeDirectives(file.lines) : file;
     if (!parsed.ok) return new Problem(`line ${parsed.number} of ${path} ${parsed.problem}`);
     this.#client = parsed.client;
     const found = new Map<OptionName, Setting>();
     const lineOf = new Map<OptionName, number>();
-    const needed: string[] = [];
-    const password = parsed.lines.find(({ name }) => name === "requirepass")?.values[0] ?? "";
+    const foreign = this.#skipForeignLines(parsed.lines, path);
+    if (foreign !== null) return foreign;
     for (const line of parsed.lines) {
       const where = `line ${line.number} of ${path}`;
-      const option = findOption(line.name);
-      if (option === undefined || option.notInFile === true) {
-        const judged = judgeRedisLine(line, password);
-        if (judged === "unknown")
-          return new Problem(`${unknownLine(where, line, fileNames())}; ${HELP}`);
-        const list = judged === "needed" ? needed : this.#ignoredLines;
-        list.push(`${line.name} (line ${line.number})`);
-        continue;
-      }
+      const option = optionOf(line);
+      if (option === undefined) continue;
       const before = lineOf.get(option.name);
       if (before !== undefined && !isPatternList(option)) {
         return new Problem(
@@ -211,12 +204,6 @@ class Loader {
         place: `${option.name} in ${where}`,
       });
     }
-    if (needed.length > 0) {
-      return new Problem(
-        `${path} has directives that Paxlock does not support and cannot safely ignore: ` +
-          `${needed.join(", ")}; remove them if clients do not need them`,
-      );
-    }
     const settings = parseAll(found.values());
     if (settings instanceof Problem || !parsed.hasOwnPaths) return settings;
     const base = dirname(resolve(this.#input.workingDirectory, path));
@@ -224,6 +211,32 @@ class Loader {
     if (unixSocket !== undefined)
       this.#client = { ...parsed.client, unixSocket: resolve(base, unixSocket) };
     return withPathsFrom(base, settings);
+  }
+
+  /** Notes the lines that only Redis has. Returns one problem for all lines that are unknown or unsafe to ignore. */
+  #skipForeignLines(lines: readonly FileLine[], path: string): Problem | null {
+    const password = lines.find(({ name }) => name === "requirepass")?.values[0] ?? "";
+    const unknownLines: FileLine[] = [];
+    const needed: string[] = [];
+    for (const line of lines.filter((each) => optionOf(each) === undefined)) {
+      const judged = judgeRedisLine(line, password);
+      if (judged === "unknown") unknownLines.push(line);
+      else if (judged === "ignored") this.#ignoredLines.push(`${line.name} (line ${line.number})`);
+      else needed.push(`${line.name} (line ${line.number}: ${judged.reason})`);
+    }
+    const isConfiguration = unknownLines.length < lines.length || this.#client.address !== "";
+    const problems = describeUnknownLines(
+      { lines: unknownLines, path, isConfiguration },
+      fileNames(),
+    );
+    if (needed.length > 0) {
+      problems.push(
+        `${path} has directives that Paxlock does not support and cannot safely ignore: ${needed.join(", ")}`,
+      );
+    }
+    if (problems.length === 0) return null;
+    const remedy = needed.length > 0 ? "remove them if clients do not need them" : HELP;
+    return new Problem([...problems, remedy].join("; "));
   }
 
   #password(settings: Settings): string | Problem {
@@ -241,7 +254,7 @@ class Loader {
     // A password may have any bytes, so only a byte-order mark shows that the file is text.
     const raw = Buffer.from(bytes).toString("latin1");
     if (/^(\xff\xfe|\xfe\xff)/.test(raw))
-      return new Problem(`the password file ${file.value} ${NOT_UTF8}`);
+      return new Problem(`the password file ${file.value} ${notUtf8(bytes)}`);
     const content = raw.replace(/^\xef\xbb\xbf|(\r\n|\n|\r)$/g, "");
     if (content === "") return new Problem(`the password file ${file.value} is empty`);
     const row = findOption("requirepass");
@@ -258,6 +271,11 @@ class Loader {
       return new Problem(`the ${what} ${withoutUrls(path)} ${readFailure(thrown)}`);
     }
   }
+}
+
+function optionOf({ name }: FileLine): ReturnType<typeof findOption> {
+  const option = findOption(name);
+  return option?.notInFile === true ? undefined : option;
 }
 
 function parseAll(found: Iterable<Setting>): Settings | Problem {
@@ -292,16 +310,22 @@ function retentionWarnings(settings: Settings): string[] {
   return doubt === null ? [] : [`${keep.place}: ${quote(text)} ${doubt}`];
 }
 
-function passwordSource(settings: Settings): string {
+const OUTER_SPACE = /^[ \t\r\n]|[ \t\r\n]$/;
+
+function passwordSource(settings: Settings, password: string): string {
   const file = settings.get("requirepass-file");
-  if (typeof file?.value === "string" && file.value !== "") return `${file.value} (${file.place})`;
-  return settings.get("requirepass")?.place ?? "";
+  const isFile = typeof file?.value === "string" && file.value !== "";
+  const place = isFile
+    ? `${file.value} (${file.place})`
+    : (settings.get("requirepass")?.place ?? "");
+  if (!OUTER_SPACE.test(password)) return place;
+  return `${place}, and begins or ends with white space, which is part of it`;
 }
 
 /** Clients may already use such a password, so it is not trimmed. */
 function passwordWarnings(settings: Settings, password: string): string[] {
   const file = settings.get("requirepass-file")?.value;
-  if (typeof file !== "string" || file === "" || !/^[ \t\r\n]|[ \t\r\n]$/.test(password)) return [];
+  if (typeof file !== "string" || file === "" || !OUTER_SPACE.test(password)) return [];
   return [
     `the password in ${file} begins or ends with white space, which clients must send too; only ` +
       "one final line break is ignored",

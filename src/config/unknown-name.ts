@@ -7,6 +7,13 @@ const NAME = /^(?:[\w-]*?(?:requirepass|password|(?:master|primary)auth|file[-_]
 
 const NAME_LENGTH_MAX = 100;
 
+/** A name that is hardly the first word of a passphrase, and any name that Redis might use, such as `backupdirname`. */
+const PLAIN_DIRECTIVE = /^[a-z]+(-[a-z]+)+$/;
+const ANY_DIRECTIVE = /^[a-z]+([-_][a-z]+\d*)*$/;
+
+/** A file with more unknown lines is no configuration file. */
+const LINES_MAX = 50;
+
 /** The options of earlier releases that no longer exist, with the remedy. */
 const REMOVED = new Map([
   ["hold-feature-level", "run PAXOS.UPGRADE HOLD before an upgrade that must stay reversible"],
@@ -18,15 +25,35 @@ export function unknownName(typed: string, names: Iterable<string>): string {
   return `${shown(typed)}${adviceOf(typed, names)}`;
 }
 
+interface UnknownLines {
+  readonly lines: readonly FileLine[];
+  readonly path: string;
+  /** True if the file also has known directives. */
+  readonly isConfiguration: boolean;
+}
+
+/** Returns one clause for each line, up to a limit. */
+export function describeUnknownLines(file: UnknownLines, names: readonly string[]): string[] {
+  const clauses = file.lines.slice(0, LINES_MAX).map((line, index) => {
+    const about = aboutLine(line, names, file.isConfiguration ? ANY_DIRECTIVE : PLAIN_DIRECTIVE);
+    return index === 0
+      ? `unknown option in line ${line.number} of ${file.path}${about}`
+      : `in line ${line.number}${about}`;
+  });
+  const more = file.lines.length - LINES_MAX;
+  return more > 0 ? [...clauses, `and in ${more} more lines`] : clauses;
+}
+
 /** The line may be a password, because the wrong file was named. It is shown only if it resembles a directive. */
-export function unknownLine(where: string, line: FileLine, names: readonly string[]): string {
+function aboutLine(line: FileLine, names: readonly string[], directive: RegExp): string {
   const { name, values } = line;
+  if (name === "config") return ": config (one file cannot name another)";
   const word = /^[\w-]*/.exec(name)?.[0] ?? "";
   if (word !== name && names.includes(word))
-    return `unknown option in ${where}: ${word}… (did you mean ${word}? Only a space may follow a name)`;
+    return `: ${word}… (did you mean ${word}? Only a space may follow a name)`;
   const advice = adviceOf(name, names);
-  const isShown = values.length > 0 && (advice !== "" || /^[a-z]+(-[a-z]+)+$/.test(name));
-  return `unknown option in ${where}${isShown ? `: ${shown(name)}` : ""}${advice}`;
+  const isShown = values.length > 0 && (advice !== "" || directive.test(name));
+  return `${isShown ? `: ${shown(name)}` : ""}${advice}`;
 }
 
 function adviceOf(typed: string, names: Iterable<string>): string {

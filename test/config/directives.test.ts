@@ -44,6 +44,40 @@ suite("config/directives", (test) => {
     assert.match(errorOf("enable-tls yes"), "unknown option in line 1 of c: enable-tls");
   });
 
+  test("the lines of recent stock and rewritten files are accepted", () => {
+    const lines = [
+      ...['backupdirname "backupdir"', "backup-sealed-ttl 0", "hash-min-template-entries 0"],
+      ...["off-cpu-tracking yes", "repl-compression no", "repl-throttling-enabled no"],
+      ...['tls-groups ""', "user default on nopass sanitize-payload ~* &* alldbs +@all"],
+    ];
+    assert.is(errorOf(lines.join("\n")), "");
+  });
+
+  test("a directive that affects security or data is refused with a reason", () => {
+    for (const line of [
+      ...["tls-expected-peer-name a", "tls-groups a", "tls-alt-cert-file a", "role a +get"],
+      ...["preload-file rdb:/a", "user default on nopass ~* &* db=1 +@all"],
+    ])
+      assert.match(errorOf(line), new RegExp(`ignore: ${line.split(" ")[0]} \\(line 1: \\w`));
+  });
+
+  test("one error names all unknown and refused lines", () => {
+    assert.is(
+      errorOf("snapshotfolder a\nport 1\nquic-ipv6 no\ninclude b\nprot 1"),
+      "unknown option in line 1 of c: snapshotfolder; in line 3: quic-ipv6; in line 5: prot (did you mean port?); " +
+        "c has directives that Paxlock does not support and cannot safely ignore: " +
+        "include (line 4: the other file would not be read); remove them if clients do not need them",
+    );
+    assert.match(errorOf("nonsense\n".repeat(60)), "in line 50; and in 10 more lines");
+  });
+
+  test("a byte that is not UTF-8 is reported with its line", () => {
+    for (const byte of ["\xe4", "\0"]) {
+      const file = Buffer.from(`# \xc3\xa4\r\nport 1\n# ${byte}\n`, "latin1");
+      assert.match(errorOf(file), "c is not UTF-8 text: line 3 has");
+    }
+  });
+
   test("no directive of Paxlock is listed as ignored", () => {
     assert.equal(
       OWN.filter((name) => IGNORED_DIRECTIVES.has(name)),
@@ -69,6 +103,7 @@ suite("config/directives", (test) => {
     ]);
     for (const file of ["hunter2", "hunter2 and more", "requirepass\nhunter2", "hunter2-a-b"])
       errors.push(errorOf(file));
+    assert.not.match(errorOf("correct horse battery"), "correct");
     for (const name of OWN) errors.push(errorOf(`${name} redis://app:hunter2@host:1 x:y`) || "ok");
     assert.equal(
       errors.filter((error) => error === "" || error.includes("hunter2")),

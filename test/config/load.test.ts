@@ -143,7 +143,7 @@ suite("config/load", (test) => {
       "user default off nopass ~* &* +@all",
       "user other on nopass ~* &* +@all",
     ]) {
-      assert.match(refusal(content), /user \(line [12]\);/, content);
+      assert.match(refusal(content), /user \(line [12]: /, content);
     }
   });
 
@@ -183,7 +183,10 @@ suite("config/load", (test) => {
     );
     const message = complaint({ argv: ["--config", "/r"], files: { "/r": content } });
 
-    assert.match(message, /aclfile \(line 2\), rename-command \(line 3\), include \(line 4\);/);
+    assert.match(
+      message,
+      /aclfile \(line 2: .*\), rename-command \(line 3: .*\), include \(line 4: .*\);/,
+    );
   });
 
   test("the IPv4 and IPv6 wildcard addresses can be written as in redis.conf", () => {
@@ -257,7 +260,8 @@ suite("config/load", (test) => {
     const file = (content: string): Configuration =>
       load({ argv: ["--requirepass-file", "/p"], files: { "/p": text(content) } });
     for (const given of ["sesame ", "sesame\t", "sesame\n", " sesame"]) {
-      const { password, warnings } = file(`${given}\n`);
+      const { password, passwordSource, warnings } = file(`${given}\n`);
+      assert.match(passwordSource, "/p (--requirepass-file), and begins or ends with white space");
       assert.is(password, given);
       assert.match(warnings.join(), "the password in /p begins or ends with white space");
       assert.not.match(warnings.join(), "sesame");
@@ -329,7 +333,10 @@ suite("config/load", (test) => {
         withFile("\nprot 7000"),
         'unknown option in line 2 of c: prot (did you mean port?); see "paxlock help serve"',
       ],
-      [withFile("config other"), 'unknown option in line 1 of c; see "paxlock help serve"'],
+      [
+        withFile("config other"),
+        'unknown option in line 1 of c: config (one file cannot name another); see "paxlock help serve"',
+      ],
       [withFile("port"), 'line 1 of c gives port no value; write "" for an empty value'],
       [
         withFile("port 1 # one"),

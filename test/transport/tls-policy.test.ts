@@ -145,7 +145,7 @@ suite(
         ["tls-ciphers TLS_AES_256_GCM_SHA384", /tls-ciphersuites for TLS 1.3/],
         [`tls-ciphersuites ${AES128}`, /is not a list of TLS 1.3 cipher suites/],
         ["tls-protocol TLSv1.3", /did you mean tls-protocols/],
-        ["tls-auth-clients-user CN", /tls-auth-clients-user \(line 1\)/],
+        ["tls-auth-clients-user CN", /tls-auth-clients-user \(line 1: /],
         ["tls-replication yes\nnode-id 1\npeers 1=a:1,2=b:2", /requires TLS between nodes/],
         ["tls-replication yes\ntls-session-cache-size 5000\ntls-ca-cert-dir /etc", /^accepted$/],
       ];

@@ -1,6 +1,6 @@
 /** `paxlock call`: sends any command, once, and prints its reply. */
 import { buffer } from "node:stream/consumers";
-import { NOT_UTF8, splitWords, utf8Bytes } from "../../config/config-file.ts";
+import { notUtf8, splitWords, utf8Bytes } from "../../config/config-file.ts";
 import { fromBytes, toBytes } from "../../config/values.ts";
 import { isErrorReply, type ClientReply } from "../../resp/reply-parser.ts";
 import { failureOf, withNode } from "../connection/cluster-client.ts";
@@ -41,9 +41,12 @@ export async function call(argv: readonly string[]): Promise<void> {
 }
 
 async function readCommands(): Promise<string[][]> {
-  const text = process.stdin.isTTY ? "" : utf8Bytes(await buffer(process.stdin));
+  const input = process.stdin.isTTY ? new Uint8Array() : await buffer(process.stdin);
+  const text = utf8Bytes(input);
   if (text === null)
-    throw new UsageError(`the input ${NOT_UTF8}. In double quotes, \\xHH stands for any byte`);
+    throw new UsageError(
+      `the input ${notUtf8(input)}. In double quotes, \\xHH stands for any byte`,
+    );
   return parseCommands(text);
 }
 

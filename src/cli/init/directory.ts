@@ -10,7 +10,7 @@ import {
 } from "node:fs";
 import { dirname, join } from "node:path";
 import { errorMessage } from "../../base/error-message.ts";
-import { NOT_UTF8, utf8Bytes } from "../../config/config-file.ts";
+import { notUtf8, utf8Bytes } from "../../config/config-file.ts";
 import { CommandFailed } from "../output/complain.ts";
 
 /** File contents by name. */
@@ -51,8 +51,9 @@ export class Directory {
 
   /** Undoes what an editor may have changed: returns the text without a byte-order mark, with LF after every line. */
   read(name: string): string {
-    const bytes = utf8Bytes(this.#try("read", name, (path) => readFileSync(path)));
-    if (bytes === null) throw new CommandFailed(`${this.path(name)} ${NOT_UTF8}`);
+    const file = this.#try("read", name, (path) => readFileSync(path));
+    const bytes = utf8Bytes(file);
+    if (bytes === null) throw new CommandFailed(`${this.path(name)} ${notUtf8(file)}`);
     const text = Buffer.from(bytes, "latin1").toString().replaceAll("\r\n", "\n");
     return text.endsWith("\n") ? text : `${text}\n`;
   }
