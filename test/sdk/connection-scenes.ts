@@ -88,6 +88,13 @@ export function connectionScenes(test: Test, clients: Clients): void {
     slowHolder("connectDelayMs", 0),
   );
 
+  throughRelays("a distant node causes no retry", async ({ driver, key }, relay) => {
+    relay.replyDelayMs = 150;
+    const acquire = driver.client(LEASE_MS.long, [relay.url]);
+    for (let round = 0; round < 3; round += 1) await takeTurns([acquire(key)]);
+    assert.not.match(driver.stderr, new RegExp(`retrying.*${key}.*Read timed out`), key);
+  });
+
   throughRelays(
     "a holder keeps its lock when all of its pooled connections are dead",
     async ({ driver, key, observer }, relay) => {

@@ -78,7 +78,7 @@ final class Pool {
       isSent = true;
       try {
         send(commands);
-        socket.setSoTimeout(INLINE_TIME);
+        connection.setSoTimeout(INLINE_TIME); // Jedis 8.1 caches the timeout of its socket.
         bytes.mark(1);
         bytes.read();
         bytes.reset();
