@@ -30,6 +30,7 @@ const STAGES = new Map([
   ["newer-nodes", "npm run build && bash .build/release/newer-nodes.sh"],
   ["kubernetes", "npm run build && node --import tsx test/kubernetes/kubelet.ts"],
   ...LANGUAGES.map((name) => [`libraries-${name}`, `${RUNNER} clients ${name}`] as const),
+  ["newest-releases", "node --import tsx test/libraries/newest.ts"],
 ]);
 
 /** The library tests need these programs, which `.ci/run` does not install. */

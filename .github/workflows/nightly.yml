@@ -49,9 +49,9 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with: { init-shell: none }
       - if: matrix.stage == 'libraries-php'
-        run: apt-get update -qq && apt-get install -y -qq --no-install-recommends php-cli php-redis php-symfony-lock
+        run: apt-get update -qq && apt-get install -y -qq --no-install-recommends php-cli php-redis php-symfony-lock php-symfony-cache
       # Debian's Rust is too old for the libraries.
-      - if: matrix.stage == 'libraries-rust'
+      - if: matrix.stage == 'libraries-rust' || matrix.stage == 'newest-releases'
         run: |
           micromamba create -y -q -p /opt/rust -c conda-forge rust
           echo /opt/rust/bin >> "$GITHUB_PATH"

@@ -17,13 +17,13 @@ import {
 import { scaleOutAndSplit } from "../cluster/split/splitting.ts";
 import { withAgent } from "../support/agent-process.ts";
 import { ManagedProcess, type SpawnOptions } from "../support/managed-process.ts";
-import { addManualTenant, MANUAL_LIMITS, withTenantPort } from "../support/manual-tenant.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../support/paxlock-cluster.ts";
 import type { Program } from "../support/programs.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
+import { withApplication } from "./application.ts";
 import { contendOnAllPorts } from "./mixed-ports.ts";
-import { isRepeatedThroughAgent, writeResult, type Mode } from "./results.ts";
+import { isRepeatedThroughAgent, readResults, writeResult, type Mode } from "./results.ts";
 import { until } from "./support.ts";
 
 export type { Mode };
@@ -75,6 +75,9 @@ export interface Language {
 const LIMIT_MS = 900_000;
 const KILL_EVERY_MS = 4_000;
 
+/** Set by `newest.ts`, which selects fewer runs. */
+const IS_NEWEST = process.env["NEWEST_RELEASES"] !== undefined;
+
 const DOORS = {
   "one address": null,
   Redlock: "redlock",
@@ -98,14 +101,20 @@ export function language({ name, needs, install, runs }: Language): void {
       for (const run of runs) {
         const { library, version, mode } = run;
         const row = { library, language: name, version, mode, what: titleOf(run) };
+        if (run === applicationRunOf(run, runs)) {
+          test(`${library} ${version}, as an application: ${run.what}`, async () => {
+            await withLibraries();
+            await runAsApplication(run, cache);
+          });
+        }
+        if (IS_NEWEST && !isForNewRelease(run)) continue;
         test(`${library} ${version}, ${mode}: ${row.what}`, async () => {
           writeResult({ ...row, passed: null });
           await withLibraries();
           const passed = await runLibrary(run, cache);
           writeResult({ ...row, passed });
         });
-        if (mode !== "one address") continue;
-        if (isRepeatedThroughAgent(row)) {
+        if (isRepeatedThroughAgent(row) && !IS_NEWEST) {
           test(`${library} ${version}, through an agent: ${row.what}`, async () => {
             await withLibraries();
             await runLibrary(run, cache, true).catch((thrown: unknown) => {
@@ -114,11 +123,6 @@ export function language({ name, needs, install, runs }: Language): void {
             });
           });
         }
-        if (!run.what.includes("walk")) continue;
-        test(`${library} ${version}, as the manual's tenant: ${row.what}`, async () => {
-          await withLibraries();
-          await runAsTenant(run, cache);
-        });
       }
     },
     { timeoutMs: LIMIT_MS, needs },
@@ -204,14 +208,30 @@ async function runProgram(run: LibraryRun, cluster: PaxlockCluster, place: Place
   return passed;
 }
 
-async function runAsTenant(run: LibraryRun, cache: string): Promise<void> {
-  await withPaxlockCluster({ nodes: 1, args: run.args ?? [] }, async (cluster, scratch) => {
-    await addManualTenant(cluster);
-    await withTenantPort(cluster.clientPort(1), async (port) => {
-      const { env = process.env, ...program } = run.command({ cache, ports: [port], scratch });
-      const LEASE_LIMIT = /LEASE (\d+)/.exec(MANUAL_LIMITS)?.[1];
-      await passedOf(run, new ManagedProcess({ ...program, env: { ...env, LEASE_LIMIT } }));
-    });
+/** True for a run with one address and without faults, if its release has no recorded result. */
+function isForNewRelease({ library, version, mode, leadersDie, scales }: LibraryRun): boolean {
+  if (mode !== "one address" || leadersDie === true || scales !== undefined) return false;
+  return !readResults().some((result) => result.library === library && result.version === version);
+}
+
+/** Returns the run of the same library that is repeated with an application's URL. */
+function applicationRunOf(
+  { library, version }: LibraryRun,
+  runs: readonly LibraryRun[],
+): LibraryRun | undefined {
+  const own = runs.filter(
+    (run) => run.library === library && run.version === version && run.mode === "one address",
+  );
+  return (
+    own.find(({ what }) => what.includes("walk")) ?? own.find(({ what }) => what === "contention")
+  );
+}
+
+async function runAsApplication(run: LibraryRun, cache: string): Promise<void> {
+  await withApplication(run.args ?? [], async ({ port, scratch, variables, unknownScripts }) => {
+    const { env = process.env, ...program } = run.command({ cache, ports: [port], scratch });
+    await passedOf(run, new ManagedProcess({ ...program, env: { ...env, ...variables } }));
+    assert.equal(unknownScripts(), [], "src/machine/script/libraries lacks these scripts");
   });
 }
 

@@ -17,7 +17,8 @@ const folder = fileURLToPath(new URL("node/", import.meta.url));
 
 /** Libraries whose packages include their tests. Each has a directory that lists the tests' dependencies. */
 const tested = { redlock: "test.js", "redis-lock": "test/test.js" } as const;
-const REDIS_LOCK = "1.0.0";
+const REDIS_LOCK =
+  /"redis-lock": "(.+)"/.exec(readFileSync(`${folder}/redis-lock/package.json`, "utf8"))?.[1] ?? "";
 
 async function install(cache: string): Promise<void> {
   for (const library of Object.keys(tested)) {
@@ -121,6 +122,7 @@ language({
       tokens("redis-semaphore", "redis-semaphore", kind, "one address"),
     ),
     tokens("redlock", "redlock5", "lock", "Redlock"),
+    contention("redlock", "redlock4", "one address"),
     contention("redlock", "redlock4", "Redlock"),
     contention("node-redis", "redis", "one address"),
     contention("redis-lock", "redis-lock", "one address"),

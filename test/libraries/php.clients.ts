@@ -1,4 +1,4 @@
-/** Symfony Lock, from the Debian packages `php-symfony-lock` and `php-redis`. */
+/** Symfony Lock, from the Debian packages `php-symfony-lock`, `php-symfony-cache` and `php-redis`. */
 import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { fencing } from "./fencing.ts";

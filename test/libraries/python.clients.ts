@@ -157,6 +157,7 @@ language({
     ...programs("redis", "one address", ["walk", "contention"]),
     ...programs("redis", "Sentinel", ["walk", "contention"]),
     ...programs("redis", "cluster", ["walk", "contention"]),
+    ...programs("python-redis-lock", "one address", ["walk"]),
     ...programs("pottery", "one address", ["walk"]),
     ...programs("redlock-py", "one address", ["walk"]),
     ...programs("pottery", "Redlock", ["walk"]).flatMap(withMinoritiesDown),

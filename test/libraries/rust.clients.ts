@@ -1,11 +1,23 @@
 /** Rust lock libraries: rslock's own tests, a walk through each operation, and contention. */
+import { readFileSync } from "node:fs";
 import { copyFile, cp, readdir } from "node:fs/promises";
 import { fileURLToPath } from "node:url";
 import type { SpawnOptions } from "../support/managed-process.ts";
 import { installing, language, sumOf, type LibraryRun, type Mode } from "./library.ts";
 
 const folder = fileURLToPath(new URL("rust", import.meta.url));
-const versions = { rslock: "0.10.0", "redis-rs": "1.8.5", "deadpool-redis": "0.23.1" } as const;
+const versions = {
+  rslock: versionOf("rslock"),
+  "redis-rs": versionOf("redis"),
+  "deadpool-redis": versionOf("deadpool-redis"),
+};
+
+function versionOf(crate: string): string {
+  const entries = readFileSync(`${folder}/Cargo.lock`, "utf8").split(
+    `name = "${crate}"\nversion = "`,
+  );
+  return entries.at(-1)?.split('"')[0] ?? "";
+}
 
 async function install(cache: string): Promise<void> {
   await installing(cargo(cache, ["build", "--locked", "--manifest-path", `${folder}/Cargo.toml`]));

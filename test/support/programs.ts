@@ -22,7 +22,7 @@ const packages = {
   mvn: "maven",
   patchelf: "patchelf",
   pgbouncer: "pgbouncer",
-  php: "php-cli php-redis php-symfony-lock",
+  php: "php-cli php-redis php-symfony-lock php-symfony-cache",
   "php-laravel": "php-cli php-redis php-laravel-framework",
   pip3: "python3-pip",
   psql: "postgresql-client",

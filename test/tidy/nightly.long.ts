@@ -28,7 +28,7 @@ suite("tidy/nightly", (test) => {
       const libraries = readdirSync(join(root, "test/libraries")).flatMap((name) =>
         name.endsWith(".clients.ts") ? `libraries-${name.replace(".clients.ts", "")}` : [],
       );
-      const named = jobs.stage.steps.flatMap((step) => /'(.+)'/.exec(step.if ?? "")?.[1] ?? []);
+      const named = jobs.stage.steps.flatMap((step) => step.if?.match(/(?<=== ')[^']+/g) ?? []);
       const missing = ["new-seeds", ...libraries, ...named].filter((one) => !stages.includes(one));
       assert.equal(missing, []);
     }));

@@ -41,11 +41,21 @@ static bool passes(const redisReply *error) {
   return false;
 }
 
+/* hiredis takes no URL, so the program reads the login from that of `paxlock app create`. */
+static void log_in(redisContext *redis) {
+  const char *url = getenv("REDIS_URL");
+  char user[65], password[65];
+  if (url == NULL || redis->err != 0) return;
+  if (sscanf(url, "redis://%64[^:]:%64[^@]", user, password) != 2) fail("the URL has no login");
+  freeReplyObject(redisCommand(redis, "AUTH %s %s", user, password));
+}
+
 redisReply *ask(struct client *client, const char *format, ...) {
   if (client->redis == NULL) {
     client->redis = redisConnectWithTimeout("127.0.0.1", client->port, ANSWER_LIMIT);
     if (client->redis == NULL) fail("no memory for a connection");
     redisSetTimeout(client->redis, ANSWER_LIMIT);
+    log_in(client->redis);
   }
   redisReply *reply = NULL;
   if (client->redis->err == 0) {

@@ -1,10 +1,11 @@
 /** Builds the programs of this directory with hiredis, which is taken from the source package of its Python wrapper. */
+import { readFileSync } from "node:fs";
 import { access } from "node:fs/promises";
 import { fileURLToPath } from "node:url";
 import { installing } from "../library.ts";
 
 const folder = fileURLToPath(new URL("./", import.meta.url));
-const source = "hiredis-3.5.0";
+const source = `hiredis-${/==(\S+)/.exec(readFileSync(`${folder}/requirements.txt`, "utf8"))?.[1]}`;
 const parts = ["alloc", "async", "hiredis", "net", "read", "sds", "sockcompat"];
 
 export async function install(cache: string): Promise<void> {

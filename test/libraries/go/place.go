@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"os"
 	"syscall"
 
 	"github.com/redis/go-redis/v9"
@@ -16,6 +17,13 @@ type Place struct {
 
 // connect returns a go-redis client configured for the mode.
 func (place Place) connect() redis.UniversalClient {
+	if url := os.Getenv("REDIS_URL"); url != "" {
+		options, err := redis.ParseURL(url)
+		if err != nil {
+			panic(err)
+		}
+		return redis.NewClient(options)
+	}
 	options := &redis.UniversalOptions{Addrs: place.addresses}
 	switch place.mode {
 	case "Sentinel":

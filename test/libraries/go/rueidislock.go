@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"os"
 	"time"
 
 	"github.com/redis/rueidis"
@@ -15,6 +16,9 @@ func openRueidislock(place Place, lease Lease) (*Library, error) {
 		KeyValidity:  lease.length,
 		// The reply timeout.
 		TryNextAfter: time.Second,
+	}
+	if url := os.Getenv("REDIS_URL"); url != "" {
+		options.ClientOption = rueidis.MustParseURL(url)
 	}
 	if lease.abandoned {
 		options.ExtendInterval = time.Hour

@@ -1,3 +1,4 @@
+import java.net.URI;
 import java.util.List;
 import redis.clients.jedis.Jedis;
 import redis.clients.jedis.args.ClientType;
@@ -18,14 +19,19 @@ record Servers(String mode, List<Integer> ports) {
   static final String MASTER = "mymaster";
 
   String[] urls() {
+    return ports.stream().map(Servers::urlOf).toArray(String[]::new);
+  }
+
+  /** Prefers the URL of `paxlock app create`, if the test has made one. */
+  private static String urlOf(int port) {
     String login = System.getenv().getOrDefault("LOGIN", "");
-    return ports.stream().map(port -> "redis://" + login + HOST + ":" + port).toArray(String[]::new);
+    return System.getenv().getOrDefault("REDIS_URL", "redis://" + login + HOST + ":" + port);
   }
 
   /** Closes all client connections, as a proxy or firewall sometimes does. */
   Void cutConnections() {
     for (int port : mode.equals("Sentinel") ? List.of(masterPort()) : ports) {
-      try (Jedis jedis = new Jedis(HOST, port, TIMEOUT_MS)) {
+      try (Jedis jedis = new Jedis(URI.create(urlOf(port)), TIMEOUT_MS)) {
         jedis.clientKill(new ClientKillParams().type(ClientType.PUBSUB));
         jedis.clientKill(new ClientKillParams().type(ClientType.NORMAL));
       } catch (JedisConnectionException down) {

@@ -26,7 +26,8 @@ final class SpringService implements LockUse.Service {
 
   static LettuceConnectionFactory connect(Servers servers) {
     LettuceConnectionFactory connections =
-        new LettuceConnectionFactory(Servers.HOST, servers.ports().get(0));
+        new LettuceConnectionFactory(
+            LettuceConnectionFactory.createRedisConfiguration(servers.urls()[0]));
     connections.afterPropertiesSet();
     connections.start();
     return connections;

@@ -26,11 +26,12 @@ record TokenService(SetIfAbsent set, Script script) implements LockUse.Service {
   }
 
   static TokenService jedis(Servers servers) {
+    var url = java.net.URI.create(servers.urls()[0]);
     RedisClient client =
         RedisClient.builder()
-            .hostAndPort(Servers.HOST, servers.ports().get(0))
+            .hostAndPort(url.getHost(), url.getPort())
             .clientConfig(
-                DefaultJedisClientConfig.builder().timeoutMillis(Servers.TIMEOUT_MS).build())
+                DefaultJedisClientConfig.builder(url).timeoutMillis(Servers.TIMEOUT_MS).build())
             .build();
     return new TokenService(
         (key, value, leaseMs) -> client.set(key, value, new SetParams().nx().px(leaseMs)),
@@ -38,7 +39,7 @@ record TokenService(SetIfAbsent set, Script script) implements LockUse.Service {
   }
 
   static TokenService lettuce(Servers servers) {
-    RedisURI address = RedisURI.create(Servers.HOST, servers.ports().get(0));
+    RedisURI address = RedisURI.create(servers.urls()[0]);
     RedisCommands<String, String> client =
         io.lettuce.core.RedisClient.create(address).connect().sync();
     return new TokenService(

@@ -13,6 +13,7 @@ import { UNLOCK } from "../support.ts";
 
 const [name = "", mode = "", cache = "", scratch = "", ...ports] = process.argv.slice(2);
 const addresses = ports.map((port) => ({ host: "127.0.0.1", port: Number(port) }));
+const url = process.env["REDIS_URL"];
 
 const KEY = "contended";
 const WORKERS = 5;
@@ -113,7 +114,7 @@ function byHand(
 }
 
 async function nodeRedis(create: typeof createClient) {
-  return create({ url: `redis://127.0.0.1:${ports[0] ?? ""}` })
+  return create({ url: url ?? `redis://127.0.0.1:${ports[0] ?? ""}` })
     .on("error", mustPass)
     .connect();
 }
@@ -144,7 +145,8 @@ async function patiently<T>(ask: () => Promise<T>): Promise<T> {
 /** In Redlock mode a server may be down, so commands must not wait for it to reconnect. */
 function connect(address: (typeof addresses)[number]): Redis {
   const options = mode === "Redlock" ? { maxRetriesPerRequest: 0, enableOfflineQueue: false } : {};
-  return new Redis({ ...address, ...options }).on("error", mustPass);
+  const client = url === undefined ? new Redis({ ...address, ...options }) : new Redis(url);
+  return client.on("error", mustPass);
 }
 
 /** Takes the lock repeatedly, and once more after `endMs`, to show that each worker gets it after the last failure. */

@@ -24,12 +24,14 @@ type Acquire = (leaseMs: number) => Promise<Lock | null>;
 
 const [library = "", mode = "", ...ports] = process.argv.slice(2);
 const addresses = ports.map((port) => ({ host: HOST, port: Number(port) }));
+const url = process.env["REDIS_URL"];
 /** Each function returns the connections that a client currently uses for commands. */
 const connections: (() => readonly Redis[])[] = [];
 
 function withIoredis(): Acquire {
   const options = mode === "Sentinel" ? { sentinels: addresses, name: "locks" } : addresses[0];
-  const client = mode === "cluster" ? new Cluster(addresses) : new Redis({ ...options });
+  const single = (): Redis => (url === undefined ? new Redis({ ...options }) : new Redis(url));
+  const client = mode === "cluster" ? new Cluster(addresses) : single();
   connections.push(() => (client instanceof Cluster ? client.nodes() : [client]));
   return async (leaseMs) => {
     const owner = randomUUID();

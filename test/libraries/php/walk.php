@@ -1,8 +1,10 @@
 <?php
 // Takes Symfony Lock through each of its operations: `walk.php PORT`.
 
+require 'Symfony/Component/Cache/autoload.php';
 require 'Symfony/Component/Lock/autoload.php';
 
+use Symfony\Component\Cache\Adapter\RedisAdapter;
 use Symfony\Component\Lock\Exception\LockConflictedException;
 use Symfony\Component\Lock\LockFactory;
 use Symfony\Component\Lock\SharedLockInterface;
@@ -11,8 +13,8 @@ use Symfony\Component\Lock\Store\RedisStore;
 /** The store's default first lease is five minutes, whatever the lock's own TTL. */
 const LEASE_S = 30;
 
-$redis = new Redis();
-$redis->connect('127.0.0.1', (int) $argv[1], 30);
+// The lock's StoreFactory connects in the same way. Version 5.4 sends only the URL's password.
+$redis = RedisAdapter::createConnection(getenv('REDIS_URL') ?: "redis://127.0.0.1:$argv[1]");
 $factory = new LockFactory(new RedisStore($redis, LEASE_S));
 $lock = fn (float $ttl = LEASE_S): SharedLockInterface => $factory->createLock('job', $ttl, false);
 

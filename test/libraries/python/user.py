@@ -20,6 +20,8 @@ from redis import Redis
 from redis import exceptions
 
 HOST = "127.0.0.1"
+# The URL of `paxlock app create`, if the test has made one.
+URL = os.environ.get("REDIS_URL")
 # All in seconds. Leases are long, so that no lock expires by accident on a slow machine.
 LEASE = 60
 SHORT_LEASE = 5
@@ -38,6 +40,10 @@ TRANSIENT = (
     exceptions.ReadOnlyError,
     exceptions.MasterDownError,
 )
+
+
+def url_of(port):
+    return URL or f"redis://{HOST}:{port}"
 
 
 def main(lock_class):
@@ -104,7 +110,7 @@ def close_connections(ports):
     """The servers close the connections of all their clients."""
     for port in ports:
         # A node that is down has no connections.
-        with suppress(exceptions.ConnectionError), Redis.from_url(f"redis://{HOST}:{port}") as client:
+        with suppress(exceptions.ConnectionError), Redis.from_url(url_of(port)) as client:
             for kind in ("normal", "pubsub"):
                 client.client_kill_filter(_type=kind, skipme=True)
 

@@ -10,7 +10,7 @@ from celery.beat import Service
 from redis import Redis
 from redis.exceptions import LockNotOwnedError
 
-from user import CONTENTION, HOST, LEASE, LEASE_IN_CONTENTION, PATIENCE, SHORT_LEASE, TRANSIENT
+from user import CONTENTION, LEASE, LEASE_IN_CONTENTION, PATIENCE, SHORT_LEASE, TRANSIENT, url_of
 from user import close_connections, step
 
 port = int(sys.argv[4])
@@ -22,7 +22,7 @@ class Beat:
     def __init__(self, lease):
         app = Celery(broker="memory://")
         app.conf.update(
-            redbeat_redis_url=f"redis://{HOST}:{port}",
+            redbeat_redis_url=url_of(port),
             redbeat_lock_timeout=lease,
             beat_schedule={"report": {"task": "report", "schedule": 1}},
         )
@@ -68,7 +68,7 @@ def keep():
     """A scheduler ticks for longer than its lease, while a rival asks for its lock."""
     beat = Beat(LEASE_IN_CONTENTION)
     step("a scheduler gets the lock", beat.ticks())
-    rival = Redis(HOST, port).lock(beat.scheduler.lock.name)
+    rival = Redis.from_url(url_of(port)).lock(beat.scheduler.lock.name)
     end = time.monotonic() + CONTENTION
     while time.monotonic() < end:
         with suppress(*TRANSIENT):

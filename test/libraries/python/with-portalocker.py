@@ -1,8 +1,9 @@
 """The RedisLock of portalocker, which is held for as long as a connection is subscribed."""
 
 from portalocker import AlreadyLocked, RedisLock
+from redis.connection import parse_url
 
-from user import HOST, main
+from user import main, url_of
 
 
 class Lock:
@@ -10,7 +11,7 @@ class Lock:
 
     def __init__(self, mode, ports, name, lease):
         self.lock = RedisLock(
-            name, redis_kwargs={"host": HOST, "port": ports[0]}, interrupt_on_lost=False
+            name, redis_kwargs=parse_url(url_of(ports[0])), interrupt_on_lost=False
         )
 
     def acquire(self, wait):

@@ -4,14 +4,14 @@ from pottery import Redlock
 from pottery.exceptions import ReleaseUnlockedLock
 from redis import Redis
 
-from user import HOST, main
+from user import main, url_of
 
 
 class Lock:
     def __init__(self, mode, ports, name, lease):
         self.lock = Redlock(
             key=name,
-            masters={Redis(HOST, port) for port in ports},
+            masters={Redis.from_url(url_of(port)) for port in ports},
             auto_release_time=lease,
             raise_on_redis_errors=True,
         )

@@ -3,7 +3,7 @@
 from redis import Redis, RedisCluster, Sentinel
 from redis.exceptions import LockError
 
-from user import HOST, main
+from user import HOST, main, url_of
 
 
 class Lock:
@@ -29,7 +29,7 @@ def connect(mode, ports):
         return Sentinel([(HOST, port) for port in ports]).master_for("locks")
     if mode == "cluster":
         return RedisCluster(HOST, ports[0])
-    return Redis(HOST, ports[0])
+    return Redis.from_url(url_of(ports[0]))
 
 
 main(Lock)

@@ -5,12 +5,12 @@ import sys
 from redis import exceptions
 from redlock import MultipleRedlockException, Redlock
 
-from user import HOST, LEASE, main, step
+from user import LEASE, main, step, url_of
 
 
 class Lock:
     def __init__(self, mode, ports, name, lease):
-        self.manager = Redlock([{"host": HOST, "port": port} for port in ports])
+        self.manager = Redlock([url_of(port) for port in ports])
         self.name = name
         self.lease_ms = lease * 1000
         self.lock = None

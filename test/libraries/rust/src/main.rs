@@ -42,7 +42,8 @@ async fn run(mut words: impl Iterator<Item = String>) -> Result<usize, Failure> 
             .expect("library, task, folder and ports are given")
     };
     let (library, name, scratch) = (next(), next(), next().into());
-    let urls = words.map(|port| format!("redis://127.0.0.1:{port}"));
+    let urls =
+        words.map(|port| std::env::var("REDIS_URL").unwrap_or(format!("redis://127.0.0.1:{port}")));
     let task = Task {
         name,
         scratch,
