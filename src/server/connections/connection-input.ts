@@ -142,6 +142,7 @@ export class ConnectionInput<Owner extends InputOwner> implements Pipeline {
   #fork: RequestDecoder | null = null;
   #commandName = "";
   #running = false;
+  #isReset = false;
   /** Null unless commands wait for the node. */
   #lag: InputLag | null = null;
   #overdue: OverdueInput | null = null;
@@ -449,6 +450,7 @@ export class ConnectionInput<Owner extends InputOwner> implements Pipeline {
     // The client may have sent an unlock without waiting for the reply.
     const waitedMs = this.#host.intake.leave(this);
     if (this.#hasGivenUp(waitedMs)) return;
+    this.#isReset = true;
     if (waitedMs !== null) this.resumeDispatch();
     if ((this.pausedBy & PAUSE.heavyWindow) === 0 || this.window.isShrinking) return;
     this.window.close();
@@ -608,16 +610,20 @@ export class ConnectionInput<Owner extends InputOwner> implements Pipeline {
     return bytes < BLOCKED_INPUT_BYTES_MAX && this.#owner.isLoggedIn;
   }
 
+  /** The last commands of a closing client run at once, before those that it may send on a new connection. */
+  get #isClosing(): boolean {
+    return this.#lifecycle.hasInputEnded || this.#isReset;
+  }
+
   #mustYield(): boolean {
-    if (this.#decoder.bufferedBytes === 0 || this.#lifecycle.hasInputEnded) return false;
+    if (this.#decoder.bufferedBytes === 0 || this.#isClosing) return false;
     return this.#mayYield && this.#host.intake.yields(this);
   }
 
   #mustWaitForIntake(): boolean {
     const { intake } = this.#host;
     const { bufferedBytes } = this.#decoder;
-    // The last commands of a closing client run at once, before those that it may send on a new connection.
-    if (bufferedBytes === 0 || this.#lifecycle.hasInputEnded || intake.admits(this)) return false;
+    if (bufferedBytes === 0 || this.#isClosing || intake.admits(this)) return false;
     if (this.#isBufferFull) this.#applyBackPressure();
     return true;
   }

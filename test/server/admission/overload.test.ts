@@ -604,6 +604,21 @@ suite("server/admission/overload", (test) => {
     assert.is(count(clients, "+OK"), clients.length);
   });
 
+  test("a release that waits for the time budget still runs if its client resets the connection", async () => {
+    const stage = new Stage();
+    stage.commandMs = 1;
+    const [leaving, ...others] = stage.connect(2 * TURN_MS.least);
+    await stage.iterate(0);
+    for (const client of others) client.send(SET, 1);
+    leaving.send(RELEASE, 1);
+    await settle();
+    const before = stage.started;
+    leaving.emit("error", new Error("ECONNRESET"));
+
+    assert.ok(before < others.length, "the budget is used up");
+    assert.is(stage.started, before + 1);
+  });
+
   test("while too many writes are uncommitted, pipelined writes wait", async () => {
     const stage = new Stage();
     stage.server.intake.isBacklogged = () => true;
