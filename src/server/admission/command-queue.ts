@@ -152,6 +152,7 @@ export class CommandQueue {
       waiting,
       waiter.isUrgent,
     );
+    if (command.flow.queued === 0) command.flow.queuedSinceMs = waiting.sinceMs;
     command.flow.queued += 1;
     this.#serveSoon();
   }

@@ -18,6 +18,8 @@ export class Flow implements FlowStatistics {
   workMs = 0;
   waitedMs = 0;
   queued = 0;
+  /** Since when commands have been queued without a break. */
+  queuedSinceMs: Millis = 0;
   activeAtMs = -Infinity;
   /** The flow's load in the last second. */
   load: FlowLoad = NO_LOAD;

@@ -23,7 +23,7 @@ const RECORDED_PLANS: ReadonlySet<Plan["kind"]> = new Set([
 
 const IN_ORDER: Hold = { kind: "hold", isInOrder: true, until: (resume) => resume("restart") };
 
-export type GatedTraffic = Pick<TenantTraffic, "rate" | "queue" | "isFull">;
+export type GatedTraffic = Pick<TenantTraffic, "rate" | "queue" | "fullQueueMs">;
 
 interface Listener {
   /** Called for a request that was held, once it has passed all gates. */
@@ -97,7 +97,8 @@ export class Gates {
     const { input } = connection;
     input.usesLocks ||= mayUseLock(plan, connection.session);
     // A refusal after a wait in the fair queue costs twice as much.
-    if (input.usesLocks && !request.wasHeld && traffic.isFull(request)) input.shedCurrent();
+    const queueMs = input.usesLocks && !request.wasHeld ? traffic.fullQueueMs(request) : null;
+    if (queueMs !== null) input.shedCurrent(queueMs);
     const { overdue } = input;
     if (overdue === null || request.isExempt) return null;
     overdue.isShedding ||= request.wasHeld;

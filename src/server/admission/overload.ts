@@ -92,11 +92,14 @@ export class Overload {
     return backlog;
   }
 
-  /** Extends the overload of a tenant. Returns false if it has none. */
-  extend(tenant: number, nowMs: Millis): boolean {
+  /**
+   * Extends the overload of a tenant whose full queue has stood for `queueMs`. Returns false if it has none. Short bursts
+   * do not extend it, because a periodic job would then be refused for ever.
+   */
+  extend(tenant: number, queueMs: Millis, nowMs: Millis): boolean {
     const backlog = this.backlogOf(tenant);
     if (nowMs >= backlog.overloadedUntilMs) return false;
-    this.declare(backlog, nowMs);
+    if (queueMs >= WAIT_MS_MAX) this.declare(backlog, nowMs);
     return true;
   }
 

@@ -141,11 +141,12 @@ export class TenantTraffic implements TenantMeter {
     return { kind: "hold", until, isQueued: !this.#commands.takesTurns(command) };
   }
 
-  /** True in an overload if the request's flow has more commands waiting than it can start within the age limit. */
-  isFull(request: Request): boolean {
+  /** In an overload, returns how long the queue of the request's flow has stood if it is full. Otherwise returns null. */
+  fullQueueMs(request: Request): Millis | null {
     const { session, input } = request.connection;
-    if (this.#ports.overload?.isOn(input.chunkAtMs) !== true) return false;
-    return this.#flowOf(request, tenantOf(session.db)).isFull(input.chunkAtMs);
+    if (this.#ports.overload?.isOn(input.chunkAtMs) !== true) return null;
+    const flow = this.#flowOf(request, tenantOf(session.db));
+    return flow.isFull(input.chunkAtMs) ? input.chunkAtMs - flow.queuedSinceMs : null;
   }
 
   /** Call this when connections may run commands again after a pause of the process. */

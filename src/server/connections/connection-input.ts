@@ -219,9 +219,9 @@ export class ConnectionInput<Owner extends InputOwner> implements Pipeline {
   }
 
   /** Treats the last decoded command as overdue, if its tenant is overloaded. */
-  shedCurrent(): void {
+  shedCurrent(queueMs: Millis): void {
     const tenant = tenantOf(this.#owner.session.db);
-    if (!this.#host.intake.overload.extend(tenant, this.chunkAtMs)) return;
+    if (!this.#host.intake.overload.extend(tenant, queueMs, this.chunkAtMs)) return;
     this.#overdue = this.overdue ?? {
       through: this.#offset,
       isShedding: true,

@@ -619,6 +619,23 @@ suite("server/admission/overload", (test) => {
     assert.is(stage.started, before + 1);
   });
 
+  test("bursts that are served within the age limit do not prolong an overload", async () => {
+    const { stage, clients } = busyTenant(3_000);
+    while (count(clients, REJECTED) === 0) await offer(stage, clients, 3);
+    await stage.drain(clients, 50);
+    stage.capacity = Infinity;
+    const burst = async (): Promise<number> => {
+      const before = count(clients, REJECTED);
+      for (let round = 0; round < 20; round += 1) await stage.iterate(50);
+      for (const client of clients.slice(0, 300)) client.send(ACQUIRE, 1);
+      await stage.drain(clients, 10);
+      return count(clients, REJECTED) - before;
+    };
+    for (let round = 0; round < 4; round += 1) await burst();
+
+    assert.is(await burst(), 0);
+  });
+
   test("while too many writes are uncommitted, pipelined writes wait", async () => {
     const stage = new Stage();
     stage.server.intake.isBacklogged = () => true;
