@@ -509,8 +509,26 @@ export function decodeNodeFrame(body: Uint8Array): NodeFrame | null {
   return reader.finished() ? frame : null;
 }
 
-export function isProbe(body: Uint8Array): boolean {
-  return body[0] === CODES.probe;
+/** True for a probe, and for the echo of a `tie` frame. Neither depends on the frames before it. */
+export function isProbeOrEcho(body: Uint8Array): boolean {
+  return body[0] === CODES.probe || body[0] === CODES.tie;
+}
+
+export function isGoodbye(body: Uint8Array): boolean {
+  return body[0] === CODES["report-withdrawn"];
+}
+
+/** Returns the stream that a frame opens or gives input to, without decoding the rest. Null for other frames. */
+export function fedStreamOf(body: Uint8Array): number | null {
+  if (body[0] !== CODES.data && body[0] !== CODES.open) return null;
+  const reader = new ByteReader(body);
+  reader.u8();
+  return reader.varint();
+}
+
+/** True for the frames that end a stream's input. */
+export function isDeparture(body: Uint8Array): boolean {
+  return body[0] === CODES.end || body[0] === CODES.leave;
 }
 
 /** Returns what a rejected agent's frame requests, if it needs a reply. These codes are the same in all revisions. */

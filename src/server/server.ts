@@ -391,6 +391,11 @@ export class Server {
       users: this.#directory,
       anonymous: this.#host.anonymous,
       needsPassword: () => this.#host.needsPassword(),
+      hasGivenUp: (sinceMs) => {
+        this.#staleInput.look();
+        if (this.#staleInput.isLooking && !this.#isAlone()) return true;
+        return this.#clock.monotonicMs() - sinceMs > this.#host.patienceMs;
+      },
       failed: (address, place, thrown) => this.#failed(address, place, thrown),
       warn: this.#warn,
       busyMs: this.#busyMs,

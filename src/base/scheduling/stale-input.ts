@@ -58,6 +58,11 @@ export class StaleInput<T extends HeldConnection> {
     this.#ranMs = ports.clock.boottimeMs();
   }
 
+  /** True while the input that is being read may have arrived during a pause. */
+  get isLooking(): boolean {
+    return this.#isLooking;
+  }
+
   /** Detects a pause of the process. Call it before processing input, and on every tick. */
   look(): void {
     if (this.#isReleasing) return;

@@ -2,6 +2,7 @@
  * Makes the frames of a link wait for the node's time budget, as the commands of a connection do. One link can carry
  * thousands of streams, and after a switch it opens all of them at once.
  */
+import { fedStreamOf } from "../../agent/frames.ts";
 import type { Millis } from "../../base/ids.ts";
 import type { Intake, IntakeClient } from "../admission/intake.ts";
 import { WAIT_MS_MAX } from "../admission/overload.ts";
@@ -19,11 +20,23 @@ interface Owner {
   shrunk(): void;
 }
 
+/** A stream whose input or opening waits. */
+interface WaitingStream {
+  readonly sinceMs: Millis;
+  frames: number;
+  /** True if it must not be opened any more. */
+  hasDeparted: boolean;
+}
+
 export class LinkBacklog implements IntakeClient {
   /** The memory of the waiting frames. */
   bytes = 0;
   /** How long frames have been waiting without a break. A pause of the process adds little to it. */
   behindMs: Millis = 0;
+  /** When the first of these frames arrived. */
+  sinceMs: Millis = 0;
+  /** By handle. */
+  readonly streams = new Map<number, WaitingStream>();
   #servedAtMs: Millis = 0;
   #bodies: Uint8Array[] = [];
   #head = 0;
@@ -43,15 +56,24 @@ export class LinkBacklog implements IntakeClient {
     return this.bytes >= Math.min(BYTES_MAX, this.#intake.bytesPerClient);
   }
 
+  get last(): Uint8Array | undefined {
+    return this.#bodies.at(-1);
+  }
+
   /** Returns true if the next frame must be passed to {@link add}, instead of being handled now. */
   delays(): boolean {
     return !this.isEmpty || this.#intake.yields(this);
   }
 
   add(body: Uint8Array): void {
-    if (this.isEmpty) this.#servedAtMs = this.#owner.nowMs();
+    if (this.isEmpty) this.sinceMs = this.#servedAtMs = this.#owner.nowMs();
     this.#bodies.push(body);
     this.bytes += body.length + FRAME_OVERHEAD_BYTES;
+    const handle = fedStreamOf(body);
+    if (handle === null) return;
+    const stream = this.streams.get(handle);
+    if (stream !== undefined) stream.frames += 1;
+    else this.streams.set(handle, { sinceMs: this.#owner.nowMs(), frames: 1, hasDeparted: false });
   }
 
   resumeDispatch(): void {
@@ -63,6 +85,7 @@ export class LinkBacklog implements IntakeClient {
       this.#head += 1;
       this.bytes -= body.length + FRAME_OVERHEAD_BYTES;
       owner.handle(body);
+      this.#handled(body);
       if (this.isEmpty || this.#intake.yields(this)) break;
     }
     if (this.isEmpty) this.discard();
@@ -77,5 +100,12 @@ export class LinkBacklog implements IntakeClient {
     this.#intake.leave(this);
     this.#bodies = [];
     this.#head = this.bytes = this.behindMs = 0;
+    this.streams.clear();
+  }
+
+  #handled(body: Uint8Array): void {
+    const handle = fedStreamOf(body) ?? -1;
+    const stream = this.streams.get(handle);
+    if (stream !== undefined && --stream.frames === 0) this.streams.delete(handle);
   }
 }

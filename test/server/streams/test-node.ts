@@ -113,7 +113,7 @@ export class TestNode {
   }
 
   #addBusyTimeToClock(): void {
-    const { clock } = present(this.#cluster.nodes[0], "the cluster has a node");
+    const { clock } = present(this.#cluster.nodes.at(-1), "the cluster has a node");
     const read = clock.monotonicMs.bind(clock);
     clock.monotonicMs = () => read() + this.frontEnd.busyMs;
   }
