@@ -15,10 +15,9 @@ const MODULES = fileURLToPath(new URL("../../node_modules", import.meta.url));
 /** Users' programs depend on these names. */
 const OPERATIONS =
   `acquireLock breakLock cancelTicket checkLiveness checkReadiness findLock getActivity getCluster
-  getClusterTrends getCurrentUser getHistory getLayout getLock getLockOptions getLockStatistics getMetrics getTenantTrends
-  getTenantUsage getTicket listAgents listHottestLocks listLocks listTenants releaseLock renewLock revokeLock setLockOptions`.split(
-    /\s+/,
-  );
+  getClusterTrends getCurrentUser getHistory getLayout getLock getLockContention getLockOptions getLockStatistics getMetrics
+  getTenantTrends getTenantUsage getTicket listAgents listHottestLocks listLocks listTenants releaseLock
+  renewLock revokeLock setLockOptions`.split(/\s+/);
 
 const PROGRAM = `
 import assert from "node:assert/strict";
