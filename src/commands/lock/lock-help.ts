@@ -22,7 +22,7 @@ export const HELP_LINES: readonly string[] = [
   "    Return the options of a lock.",
   "LOCK.HELP",
   "    Print this help.",
-  "LOCK.HISTORY [KEY <key>] [OWNER <owner>] [FROM <from-ms>] [TO <to-ms>] [AT <at-ms>] [HOLDS] [CURSOR <cursor>] [COUNT <count>] [DB <db>] [TENANT <tenant>] [CLUSTER <cluster>] [KINDS <kinds>] [DIGESTS]",
+  "LOCK.HISTORY [KEY <key>] [OWNER <owner>] [FROM <from-ms>] [TO <to-ms>] [AT <at-ms>] [HOLDS] [CURSOR <cursor>] [COUNT <count>] [DB <db>] [TENANT <tenant>] [CLUSTER <cluster>] [KINDS <kinds>] [DIGESTS] [SEARCH <text>]",
   "    Return recorded events as JSON, or with AT the holders and waiters of a lock at that time.",
   "LOCK.INFO <key>",
   "    Return the mode, holders, number of waiters and options of a lock.",
