@@ -47,7 +47,7 @@ function remoteNode(states: readonly (Partial<GroupQueries> | null)[]) {
     node,
     port: fakeServer({ slots, groups: groups.length }),
     counters: new Counters(),
-    traffic: { rate: () => null, queue: () => null },
+    traffic: { rate: () => null, queue: () => null, fullQueueMs: () => null },
     lockLog: null,
     nxWaits: { sinkOfScript: () => ({}) },
   } as unknown as ConstructorParameters<typeof Dispatcher>[0]);

@@ -22,7 +22,7 @@ function dispatch(lines: readonly string[], changes: Partial<ServerPort>): strin
     },
     port: fakeServer(changes),
     counters: new Counters(),
-    traffic: { rate: () => null, queue: () => null },
+    traffic: { rate: () => null, queue: () => null, fullQueueMs: () => null },
     warn: (text: string) => events.push(text),
   } as unknown as ConstructorParameters<typeof Dispatcher>[0]);
   const connection = {
