@@ -16,7 +16,7 @@ import { withReusedPaxlock } from "../support/reused-paxlock.ts";
 import { suite } from "../support/suite.ts";
 import { EXTEND, RECONNECT_MS, rejection, SEVERAL_GROUPS, TAG, UNLOCK, until } from "./support.ts";
 
-const clientPath = createRequire(import.meta.url).resolve("@redis/client/package.json");
+const clientPath = createRequire(import.meta.url).resolve("redis/package.json");
 const { version } = JSON.parse(readFileSync(clientPath, "utf8")) as { version: string };
 
 const scripts = {
