@@ -22,10 +22,16 @@ for at = 1, #KEYS, 2 do
   end
 end`;
 
+const PREFIXED = COUNTED.replace(
+  'redis.call("zadd", KEYS[at + 1],',
+  'local key = KEYS[at + 1] .. ":" .. ARGV[next] redis.call("zadd", key,',
+);
+
 suite("machine/script/libraries/batch-loop", (test) => {
   test("a loop with independent iterations has a layout", () => {
     assert.equal(batchLayoutOf(SIMPLE), { leadingArgs: 1, keys: 1, isCounted: false });
     assert.equal(batchLayoutOf(COUNTED), { leadingArgs: 2, keys: 2, isCounted: true });
+    assert.equal(batchLayoutOf(PREFIXED), batchLayoutOf(COUNTED));
   });
 
   test("a script has no layout if a part of its locks could give another result", () => {
@@ -46,6 +52,20 @@ suite("machine/script/libraries/batch-loop", (test) => {
       [SIMPLE, "ARGV[1]", "ARGV[2]"],
       [SIMPLE, "ARGV[1]", "ARGV[#ARGV]"],
       [SIMPLE, "ARGV[1]", "ARGV[at + 2]"],
+      [SIMPLE, "  if redis", "  ARGV[1] = ARGV[1] + 100 if redis"],
+      [SIMPLE, "  if redis", "  local old ARGV[1], old = ARGV[1] + 100, 0 if redis"],
+      [SIMPLE, "  if redis", '  assert(redis.call("exists", KEYS[at]) == 1) if redis'],
+      [SIMPLE, "  if redis", "  local tonumber = error tonumber(1) if redis"],
+      [SIMPLE, "  if redis", "  local table = string if redis"],
+      [SIMPLE, '"pexpire", KEYS[at]', '"pexpire", "shared"'],
+      [SIMPLE, '"pexpire", KEYS[at]', '"pexpire", ARGV[at + 1]'],
+      [SIMPLE, '"pexpire", KEYS[at]', '"pexpire", KEYS[at] .. ":twin"'],
+      [SIMPLE, "ARGV[1]", "ARGV[1] + math.random(100)"],
+      [SIMPLE, "ARGV[1]", '#_G["KEYS"]'],
+      [PREFIXED, "= KEYS[at + 1] ..", "= KEYS[at] .."],
+      [PREFIXED, ".. ARGV[next]", '.. ARGV[next] and "shared"'],
+      [PREFIXED, ".. ARGV[next]", '.. ARGV[next] if ARGV[1] then key = "shared" end'],
+      [COUNTED, "    next = next + 1", "local next = next + 1"],
       [COUNTED, "ARGV[2]", "ARGV[3]"],
       [COUNTED, "ARGV[2]", "ARGV[next + 1]"],
       [COUNTED, "    next = next + 1", "if owners > 1 then next = next + 1 end"],
