@@ -62,7 +62,7 @@ export class Unselected {
   }
 
   async #examine(redis: Redis, db: number, key: string): Promise<void> {
-    const isNamed = mayBeLock(judgeKey({ key, type: "string", hasTtl: false, contents: [] }));
+    const isNamed = mayBeLock(judgeKey({ key, type: "hash", hasTtl: false, contents: [] }));
     const budget = this.#budgetFor(db, key, isNamed);
     if (budget === null || budget.probes <= 0 || budget.reads <= 0) return;
     budget.probes -= 1;

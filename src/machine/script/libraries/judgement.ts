@@ -1,5 +1,5 @@
 /** Decides whether keys are locks. A verdict may change a report or cause a question, but never data or a reply. */
-import { companionOf, libraryOfData, libraryOfLock } from "./names.ts";
+import { companionOf, libraryOfData, libraryOfLock, possibleLibraryOfLock } from "./names.ts";
 
 export interface Judgement {
   readonly verdict: "lock" | "not-a-lock" | "unsure";
@@ -111,11 +111,14 @@ export function judgeKey({ key, type, hasTtl, contents }: StoredKey): Judgement 
   const library =
     companion?.isAmbiguous === false ? companion.library : libraryOfLock(key, contents);
   if (library !== null) return lock(`it belongs to a lock of ${library.name}`);
+  // A list may have permits, and an owner may carry metadata.
+  if (LOCK_WORD.test(key)) return unsure("its name suggests a lock");
   if (type !== "string" && type !== "hash" && type !== "zset")
     return notALock(`it has the type ${type}`);
+  const possible = type === "string" ? null : (companion?.library ?? possibleLibraryOfLock(key));
+  if (possible !== null) return unsure(`${possible.name} keeps locks under such names`);
   if (contents.some(({ length }) => length > OWNER_BYTES_MAX))
     return notALock("its value is too long for an owner");
-  if (LOCK_WORD.test(key)) return unsure("its name suggests a lock");
   if (!hasTtl) return notALock("it has no TTL");
   return contents.some((text) => RANDOM_TOKEN.test(text))
     ? unsure("it has a TTL, and a value like an owner's random token")

@@ -32,11 +32,14 @@ const ANY_COMPANION = new RegExp(
   "s",
 );
 
-const LOCK_KEYS = LIBRARIES.flatMap((library) =>
-  (library.lockKeys ?? [])
-    .filter(({ isAmbiguous }) => isAmbiguous !== true)
-    .map(({ template }) => ({ library, pattern: compile(template) })),
-);
+const lockKeys = (areAmbiguous: boolean): { library: Library; pattern: RegExp }[] =>
+  LIBRARIES.flatMap((library) =>
+    (library.lockKeys ?? [])
+      .filter(({ isAmbiguous = false }) => isAmbiguous === areAmbiguous)
+      .map(({ template }) => ({ library, pattern: compile(template) })),
+  );
+
+const [LOCK_KEYS, AMBIGUOUS_LOCK_KEYS] = [lockKeys(false), lockKeys(true)];
 
 /** Returns null unless a library may use this key or channel besides a lock. */
 export function companionOf(name: string): CompanionName | null {
@@ -76,6 +79,11 @@ export function libraryOfLock(key: string, owners: readonly string[] = []): Libr
     LIBRARIES.find(({ owner }) => owner !== undefined && isOwner(owner)) ??
     null
   );
+}
+
+/** Returns a library that gives such names to its locks, although applications may use them too. */
+export function possibleLibraryOfLock(key: string): Library | null {
+  return AMBIGUOUS_LOCK_KEYS.find(({ pattern }) => pattern.test(key))?.library ?? null;
 }
 
 const SHORTENING_OWNERS = LIBRARIES.flatMap(({ owner, endings }) =>

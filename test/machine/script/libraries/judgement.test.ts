@@ -62,4 +62,17 @@ suite("machine/script/libraries/judgement", (test) => {
     assert.is(verdictOf("a", "string", true, "x".repeat(300)), "not-a-lock");
     assert.is(verdictOf("bull:mail:7:lock", "string", true), "not-a-lock");
   });
+
+  test("a name that may be a lock's is a doubt, even without a TTL or with a long value", () => {
+    for (const [key, type, content] of [
+      ["{exports}:timeout", "zset", "permit"],
+      ["{exports}:time", "zset", "owner"],
+      ["huey.results.shop", "hash", "a-task"],
+      ["semaphore:exports", "list", "permit"],
+      ["lock:report", "string", "x".repeat(300)],
+    ] as const)
+      assert.is(judgeKey({ key, type, hasTtl: false, contents: [content] }).verdict, "unsure", key);
+    const setting = { key: "{shop}:timeout", type: "string", hasTtl: false, contents: ["30"] };
+    assert.is(judgeKey(setting).verdict, "not-a-lock");
+  });
 });
