@@ -93,7 +93,8 @@ export class Unselected {
     const kind = hasOwn ? own : `${db} ${isNamed} ${prefixOf(key)}`;
     if (!this.#budgets.has(kind) && this.#budgets.size < KINDS_MAX)
       this.#budgets.set(kind, { probes: PROBES_PER_KIND, reads: READS_PER_KIND });
-    return this.#budgets.get(kind) ?? null;
+    // However many prefixes other data has, it must not hide a key that is named like a lock.
+    return this.#budgets.get(kind) ?? (isNamed ? { probes: 1, reads: 1 } : null);
   }
 }
 
