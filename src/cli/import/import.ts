@@ -192,8 +192,8 @@ class Import {
     const { options, block } = this.#parts;
     this.hasCopied = true;
     const wasChecked = this.#isWritable;
-    const knowsOtherData = wasChecked && options.has("block-other-data");
-    const tally = await (knowsOtherData ? this.#pass("copy") : this.#passUntilAnswered("copy"));
+    // A lock that was free during the check may be held now.
+    const tally = await this.#passUntilAnswered("copy");
     const hasOtherData = this.#hasUnconfirmedData(tally);
     if (!wasChecked || hasOtherData) print(selectionText(tally));
     print(tallyText(tally, "copy"));

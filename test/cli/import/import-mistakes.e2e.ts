@@ -29,7 +29,11 @@ int RedisModule_OnLoad(void **ctx) {
 async function confirmAfter(
   { url, port }: Setup,
   meanwhile: () => Promise<unknown>,
-  { options = [], answers = [] }: { options?: string[]; answers?: string[] } = {},
+  {
+    options = [],
+    answers = [],
+    lateAnswer,
+  }: { options?: string[]; answers?: string[]; lateAnswer?: string } = {},
 ): Promise<string> {
   const { command, args = [] } = paxlockCommand([
     "import",
@@ -55,6 +59,11 @@ async function confirmAfter(
     await until("the question", () => Promise.resolve(output.includes("[y/N]") || null));
     await meanwhile();
     child.stdin.write("y\n");
+    if (lateAnswer !== undefined) {
+      const isAsked = (): boolean => /\[y\/N\].*\[copy\/skip\]/s.test(output);
+      await until("a late doubt", async () => isAsked() || child.exitCode !== null || null);
+      if (isAsked()) child.stdin.write(`${lateAnswer}\n`);
+    }
     await closed;
     return output;
   } finally {
@@ -108,6 +117,18 @@ suite(
           await setup.paxlock.pipeline(keys.map((key) => ["EXISTS", key])),
           [1, 1, 0, 1],
         );
+      }));
+
+    test("the import asks about an unselected lock that was taken after the check", () =>
+      withBoth([], async (setup) => {
+        await setup.redis.call("MSET", "lock:a", "me", "config", "x");
+        const take = () => setup.redis.call("SET", "mutex:1", "me", "PX", TTL);
+        const output = await confirmAfter(setup, take, {
+          options: ["--block-other-data"],
+          lateAnswer: "copy",
+        });
+        assert.match(output, "The import is complete");
+        assert.is(await setup.paxlock.call("GET", "mutex:1"), "me");
       }));
 
     test("a counter is not listed as a lock, but keeps its value and cannot be acquired", () =>
