@@ -85,8 +85,10 @@ export async function app(argv: readonly string[]): Promise<void> {
     }
     if (accepts === true) return;
     // An existing tenant keeps its limits.
-    const limits = (await request("TENANT", "GET", tenant)) === null ? APP_LIMITS.split(" ") : [];
-    await request("TENANT", "SET", tenant, ...limits);
+    const isNewTenant = (await request("TENANT", "GET", tenant)) === null;
+    await request("TENANT", "SET", tenant, ...(isNewTenant ? APP_LIMITS.split(" ") : []));
+    if (isNewTenant && isNew && tenant !== name)
+      warn(`the tenant ${tenant} is new, so ${name} does not yet share locks with any application`);
     await request("ACL", "SETUSER", name, "on", passwordRule(password), ...appRules(tenant));
   };
   let cluster: IdentityReply | undefined;

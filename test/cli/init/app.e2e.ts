@@ -80,7 +80,11 @@ suite(
       await withApplication(async ({ connect, login, admin }) => {
         const create = (...args: string[]) => admin("app", "create", "cron", ...args);
         assert.is(await connect().set("job", "shop", "NX"), "OK");
-        assert.match((await create("--tenant", "shop")).stdout, "cron in the tenant shop");
+        const joined = await create("--tenant", "shop");
+        assert.match(joined.stdout, "cron in the tenant shop");
+        assert.not.match(joined.stderr, "is new");
+        const mistyped = await admin("app", "create", "mail", "--tenant", "shpo");
+        assert.match(mistyped.stderr, "the tenant shpo is new");
         await admin("call", "ACL", "DELUSER", "cron");
         assert.match((await create("--tenant", "other")).stderr, "belongs to the tenant shop");
         assert.is((await create()).code, 0);
