@@ -45,12 +45,12 @@ const [LOCK_KEYS, AMBIGUOUS_LOCK_KEYS] = [lockKeys(false), lockKeys(true)];
 export function companionOf(name: string): CompanionName | null {
   if (!ANY_COMPANION.test(name)) return null;
   const matches = COMPANIONS.filter(({ pattern }) => pattern.test(name));
-  const [first] = matches;
+  const first = matches.find(({ rule }) => rule.isAmbiguous !== true) ?? matches[0];
   if (first === undefined) return null;
   const locks = matches.flatMap(({ rule: { lock = "<name>" }, pattern }) =>
     lockNames(pattern.exec(name)?.groups).map((each) => lock.replace("<name>", () => each)),
   );
-  const isAmbiguous = matches.every(({ rule }) => rule.isAmbiguous === true);
+  const isAmbiguous = first.rule.isAmbiguous === true;
   return { library: first.library, kind: first.rule.kind, isAmbiguous, locks };
 }
 

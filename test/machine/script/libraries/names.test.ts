@@ -72,6 +72,10 @@ suite("machine/script/libraries/names", (test) => {
 
     assert.ok(isUpkeep("unlisted", ...waiters), "a waiter's renewal");
     assert.ok(isUpkeep("unlisted", ...fairLock), "a script that may wake waiters");
+    assert.ok(
+      isUpkeep("unlisted", "{a}:timeout", "redisson_sc:{a}:timeout"),
+      "the release of a semaphore that is named like a companion key",
+    );
     assert.ok(isUpkeep("a037e37e96d5a4a94ecf9120229bd703af1cd7f4", "a"), "a multi-lock's renewal");
     assert.not.ok(
       isUpkeep("40cbdddefd5c54b98e0d3c1181a153d6f8a06a36", ...fairLock),
