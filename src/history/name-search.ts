@@ -40,8 +40,9 @@ export async function findLocks({
     start = undefined;
     for (let page = 0; page < PAGES_MAX && found.size <= count; page += 1) {
       const { names, next } = await reader.names({ ...period, tenant, prefix, expression, start });
-      for (const event of await reader.newestEvents({ ...period, db }, names.filter(isMatch))) {
-        if (mayRead(event.db, originalBytes(event.key)))
+      for (const event of await reader.newestEvents({ ...period, db }, names)) {
+        // A hidden name must not use up the budget, because the warning would reveal that it exists.
+        if (mayRead(event.db, originalBytes(event.key)) && isMatch(event))
           found.set(`${event.tenant} ${event.db} ${event.key}`, event);
       }
       start = next;
