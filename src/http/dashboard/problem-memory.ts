@@ -1,7 +1,7 @@
 /** Remembers recent problems across refreshes and page reloads, separately for each user and source. */
 import { useMemo } from "preact/hooks";
 import type { Problem } from "./model/problems.ts";
-import { withRecent, type SeenProblem } from "./model/recurring.ts";
+import { storable, withRecent, type SeenProblem } from "./model/recurring.ts";
 import { ifPermitted } from "./storage.ts";
 
 export function useRecentProblems(
@@ -18,6 +18,6 @@ export function useRecentProblems(
     [key],
   );
   memory.seen = withRecent(memory.seen, current, Date.now());
-  ifPermitted(() => sessionStorage.setItem(key, JSON.stringify(memory.seen)));
+  ifPermitted(() => sessionStorage.setItem(key, JSON.stringify(storable(memory.seen))));
   return memory.seen;
 }

@@ -12,7 +12,7 @@ import {
   isOpen,
   tenantProblems,
 } from "../../../src/http/dashboard/model/problems.ts";
-import { withRecent } from "../../../src/http/dashboard/model/recurring.ts";
+import { storable, withRecent } from "../../../src/http/dashboard/model/recurring.ts";
 import { ticksOf, timelineOf } from "../../../src/http/dashboard/model/timeline.ts";
 import { mayHaveTakenEffect } from "../../../src/http/dashboard/model/outcome.ts";
 import { suite } from "../../support/suite.ts";
@@ -264,6 +264,13 @@ suite("http/dashboard: recurring problems", (test) => {
         [down.text, false],
       ],
     );
+  });
+
+  test("a problem that names a lock is listed, but is kept out of the browser's storage", () => {
+    const lock = { tenant: "", db: 0, key: "payroll" };
+    const stuck = { severity: "warning", text: "Lock payroll is stuck", lock } as const;
+    const seen = withRecent([], [stuck, { severity: "warning", text: "Slow" }], START_MS);
+    assert.equal([seen.length, storable(seen).map(({ text }) => text)], [2, ["Slow"]]);
   });
 
   test("a new measurement updates a listed problem, but each node's problem is listed separately", () => {

@@ -14,6 +14,11 @@ function identity({ id, text }: Problem): string {
   return id ?? text.replace(/\b((?:node|group)s? \d+(?:, \d+)*)|\d+/gi, "$1");
 }
 
+/** Returns the problems that may be stored. Browsers write their storage to disk, so it gets no lock's name or holder. */
+export function storable(problems: readonly SeenProblem[]): SeenProblem[] {
+  return problems.filter(({ lock }) => lock === undefined);
+}
+
 /**
  * Merges the current problems into the previous result. Problems keep their order and their recent worst severity.
  * `current` is undefined while it is unknown, which resolves nothing.
