@@ -22,11 +22,11 @@ interface Candidates {
 }
 
 /** Returns the newest event of each matching lock that the user may read, oldest first. */
-export async function findLocks({
-  reader,
-  period,
-  question: { search = "", tenant, db, count, mayRead },
-}: Asked): Promise<{ readonly events: StoredEvent[]; readonly isComplete: boolean }> {
+export async function findLocks(
+  asked: Asked,
+): Promise<{ readonly events: StoredEvent[]; readonly isComplete: boolean }> {
+  const { reader, period, question } = asked;
+  const { search = "", tenant, db, count, mayRead, mayReadAdmin } = question;
   const isGlob = search.includes("*");
   const { prefixes, expression } = isGlob ? globCandidates(search) : textCandidates(search);
   const budget = { comparisonsLeft: COMPARISONS_MAX };
@@ -49,11 +49,26 @@ export async function findLocks({
       if (start === undefined) break;
     }
   }
+  // The last prefix includes all others.
+  const hasEnded = start === undefined && found.size <= count && budget.comparisonsLeft >= 0;
+  const seesAllNames = mayReadAdmin && mayRead(db ?? 0, null);
   return {
     events: [...found.values()].slice(0, count).sort((a, b) => a.timeMs - b.timeMs),
-    // The last prefix includes all others.
-    isComplete: start === undefined && found.size <= count && budget.comparisonsLeft >= 0,
+    isComplete: hasEnded && (seesAllNames || (await fitsEverySearch(asked))),
   };
+}
+
+/**
+ * True if no search can run out of pages. A limited user is otherwise always warned, because a warning that depended on
+ * the search would reveal the common prefixes of hidden names.
+ */
+async function fitsEverySearch({ reader, period, question: { tenant } }: Asked): Promise<boolean> {
+  let start: StoredName | undefined;
+  for (let page = 0; page < PAGES_MAX; page += 1) {
+    start = (await reader.names({ ...period, tenant, prefix: "", expression: "", start })).next;
+    if (start === undefined) return true;
+  }
+  return false;
 }
 
 /** A text that is too long to be stored finds only the lock with exactly that name. */
