@@ -79,8 +79,8 @@ function tokenLock(send: (...args: string[]) => Promise<unknown>): Subject {
 }
 
 // redis-lock comes with the older node-redis that it needs.
-const require = createRequire(installed);
-const nodeRedis = (require("redis") as typeof NodeRedis).createClient({
+const load = createRequire(installed);
+const nodeRedis = (load("redis") as typeof NodeRedis).createClient({
   url: `redis://127.0.0.1:${port}`,
 });
 
@@ -100,7 +100,7 @@ const SUBJECTS: Readonly<Record<string, Subject>> = {
   // The library only waits. With this delay, a waiter makes a single attempt.
   "redis-lock-lock": async (name, leaseMs) => {
     if (!nodeRedis.isOpen) await nodeRedis.connect();
-    const lock = (require("redis-lock") as RedisLock)(nodeRedis, 3_600_000);
+    const lock = (load("redis-lock") as RedisLock)(nodeRedis, 3_600_000);
     const release = await Promise.race([lock(name, leaseMs), sleep(300)]);
     return release === undefined ? null : { release };
   },
