@@ -11,10 +11,10 @@ import { Holders } from "./holders.ts";
 import type { FleetPeriod, FleetReport } from "./results.ts";
 import { fleetCells } from "./results.ts";
 
-export const FULL = {
+const FULL = {
   connections: 5_000,
   /** The part of a core that each node's main thread gets, so that the load generator is not the limit. */
-  share: 0.25,
+  share: 0.35,
   warmUpMs: 15_000,
   capacityMs: 8_000,
   periods: 4,
@@ -39,10 +39,8 @@ const LOAD = { normal: 0.5, flood: 3, failure: 0.8 };
 const FLOOD = { holdMs: 100, tickMs: 5 };
 const NEIGHBOUR = { connections: 4, holdMs: 100, tickMs: 5, rate: 20 };
 
-export async function measureFleet(
-  run: CapacityRun,
-  shape = run.short ? SHORT : FULL,
-): Promise<FleetReport> {
+export async function measureFleet(run: CapacityRun): Promise<FleetReport> {
+  const shape = run.short ? SHORT : FULL;
   const { connections, share, periodMs, recoveryMs } = shape;
   await using holders = await Holders.install();
   const tenants = ["shop", "shop", "shop", "mail"];
@@ -60,6 +58,8 @@ export async function measureFleet(
   const saturate = (forMs: number): Promise<void> =>
     flood.saturate(LOCKS.simple, connections / 10, forMs);
   await saturate(shape.warmUpMs);
+  // The cold start may have caused an overload, in which refusals would lower the capacity.
+  await sleep(recoveryMs);
   const pids = members.map((member) => testbed.server(member).pid);
   await using _limiter = await startLimiter(pids, share);
 
@@ -119,6 +119,10 @@ export async function measureFleet(
     testbed.server(present(victim, "the first agent uses a node")).signal("SIGKILL");
     await sleep(periodMs);
   });
+  // A limited node that counts as degraded hands its leadership over.
+  for (const member of members)
+    for (const [line] of testbed.server(member).stdout.matchAll(/node \d is degraded[^"]*/g))
+      run.progress(line);
   holders.releaseAll();
   await flood.drain();
   const orphans = nodePorts.filter((port) => port === nodePorts[0]).length;
