@@ -14,7 +14,7 @@ import { fleetCells } from "./results.ts";
 const FULL = {
   connections: 5_000,
   /** The part of a core that each node's main thread gets, so that the load generator is not the limit. */
-  share: 0.35,
+  share: 0.3,
   warmUpMs: 15_000,
   capacityMs: 8_000,
   periods: 4,
@@ -58,10 +58,11 @@ export async function measureFleet(run: CapacityRun): Promise<FleetReport> {
   const saturate = (forMs: number): Promise<void> =>
     flood.saturate(LOCKS.simple, connections / 10, forMs);
   await saturate(shape.warmUpMs);
-  // The cold start may have caused an overload, in which refusals would lower the capacity.
-  await sleep(recoveryMs);
   const pids = members.map((member) => testbed.server(member).pid);
   await using _limiter = await startLimiter(pids, share);
+  await saturate(shape.capacityMs);
+  // The cold start may have caused an overload, in which refusals would lower the capacity.
+  await sleep(recoveryMs);
 
   const periods: FleetPeriod[] = [];
   const switches = (): number[] => agents.map((agent) => agent.switches.length);
@@ -75,7 +76,7 @@ export async function measureFleet(run: CapacityRun): Promise<FleetReport> {
     flood.offer({ lock: "simple", rate });
   };
   const observe = async (name: string, load: () => Promise<unknown>): Promise<FleetPeriod> => {
-    const [before, startMs] = [switches(), performance.now()];
+    const [before, failures, startMs] = [switches(), holders.failures, performance.now()];
     await load();
     const [own, other] = [flood.take(), neighbour.take()];
     const seconds = (performance.now() - startMs) / 1_000;
@@ -90,6 +91,7 @@ export async function measureFleet(run: CapacityRun): Promise<FleetReport> {
       otherMaxMs: other.repliesMs.length === 0 ? null : quantile(other.repliesMs, 1),
       otherErrors: other.errors,
       switches: switches().map((count, index) => count - (before[index] ?? 0)),
+      holderFailures: holders.failures - failures,
       hasNewLeader: laterTerms.some((term) => !knownTerms.includes(term)),
     };
     periods.push(period);

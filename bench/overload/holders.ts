@@ -66,6 +66,11 @@ export class Holders {
     ]);
   }
 
+  /** The lost locks and the failed renewals and releases so far. */
+  get failures(): number {
+    return this.#groups.map(countsOf).reduce((sum, { lost, refused }) => sum + lost + refused, 0);
+  }
+
   releaseAll(): void {
     this.#stop.abort();
   }

@@ -50,6 +50,7 @@ export interface FleetPeriod extends Pick<Period, "name" | "served" | "errors" |
   readonly otherMaxMs: number | null;
   /** For each agent. */
   readonly switches: readonly number[];
+  readonly holderFailures: number;
   readonly hasNewLeader: boolean;
 }
 
@@ -75,19 +76,24 @@ export function fleetCells(period: FleetPeriod, capacity?: FleetPeriod): string[
     `${milliseconds(otherMaxMs)}; ${errorsText(otherErrors)}`,
     switches.join(" + "),
     period.hasNewLeader ? "new" : "same",
+    thousands(period.holderFailures),
   ];
 }
 
 export function fleetTable(report: FleetReport | null): Table {
   if (report === null) return { head: [], rows: [] };
   const { connections, share, orphans, periods, holders } = report;
-  const total = (event: HolderEvent): string =>
-    thousands(holders.reduce((sum, { counts }) => sum + counts[event], 0));
+  const grants = holders.reduce((sum, { counts }) => sum + counts.granted, 0);
   return {
-    caption: `The flood has ${thousands(connections)} connections, and each node has ${100 * share}% of a core. The killed node served ${orphans} of the agents. The holders had ${total("granted")} grants, ${total("lost")} lost locks and ${total("refused")} failed renewals or releases.`,
+    caption: `The flood has ${thousands(connections)} connections, and each node has ${100 * share}% of a core. The killed node served ${orphans} of the agents. The holders had ${thousands(grants)} grants. A failure is a lost lock, or a failed renewal or release.`,
     head: [
       ...["period", "offered", "locks/s", "p99 of all replies, ms", "errors"],
-      ...["other tenant: longest wait, ms; errors", "switches per agent", "leader"],
+      ...[
+        "other tenant: longest wait, ms; errors",
+        "switches per agent",
+        "leader",
+        "holders' failures",
+      ],
     ],
     rows: periods.map((period) => fleetCells(period, periods[0])),
   };
