@@ -27,9 +27,9 @@ storage:
   size: 10Gi
   className: ""
 
-# The requests fit three pods on a laptop. In production, request a whole CPU and as much memory as the limit.
+# The requests fit three pods on a laptop, and let them survive an overload. In production, request a whole CPU and as much memory as the limit.
 resources:
-  requests: { cpu: 250m, memory: 512Mi }
+  requests: { cpu: 450m, memory: 512Mi }
   limits: { memory: 2Gi }
 
 # The pods spread evenly over machines and zones. With true, a pod stays Pending rather than share a machine.
