@@ -128,5 +128,6 @@ export async function measureFleet(run: CapacityRun): Promise<FleetReport> {
   holders.releaseAll();
   await flood.drain();
   const orphans = nodePorts.filter((port) => port === nodePorts[0]).length;
-  return { connections, share, orphans, periods, holders: await holders.results() };
+  const nodes = new Set(nodePorts.slice(0, -1)).size;
+  return { connections, share, nodes, orphans, periods, holders: await holders.results() };
 }

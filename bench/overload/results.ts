@@ -57,6 +57,8 @@ export interface FleetPeriod extends Pick<Period, "name" | "served" | "errors" |
 export interface FleetReport {
   readonly connections: number;
   readonly share: number;
+  /** The nodes that the agents of the flood have chosen. */
+  readonly nodes: number;
   /** The agents that used the killed node. */
   readonly orphans: number;
   /** The first one measures the capacity. */
@@ -82,10 +84,10 @@ export function fleetCells(period: FleetPeriod, capacity?: FleetPeriod): string[
 
 export function fleetTable(report: FleetReport | null): Table {
   if (report === null) return { head: [], rows: [] };
-  const { connections, share, orphans, periods, holders } = report;
+  const { connections, share, nodes, orphans, periods, holders } = report;
   const grants = holders.reduce((sum, { counts }) => sum + counts.granted, 0);
   return {
-    caption: `The flood has ${thousands(connections)} connections, and each node has ${100 * share}% of a core. The killed node served ${orphans} of the agents. The holders had ${thousands(grants)} grants. A failure is a lost lock, or a failed renewal or release.`,
+    caption: `The flood has ${thousands(connections)} connections, whose agents chose ${nodes} of the nodes. Each node has ${100 * share}% of a core. The killed node served ${orphans} of the agents. The holders had ${thousands(grants)} grants. A failure is a lost lock, or a failed renewal or release.`,
     head: [
       ...["period", "offered", "locks/s", "p99 of all replies, ms", "errors"],
       ...[
