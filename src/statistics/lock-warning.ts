@@ -91,7 +91,7 @@ function isEndless({ holder }: BlockingHold): boolean {
   return holder.remainingMs === null && !holder.isPlain;
 }
 
-/** What has happened to one lock in a period. */
+/** The events of one lock in a period. */
 export class Traffic {
   refused = 0;
   /** The refusals of a value other than the holder's. Keys that only suppress duplicates have one value. */

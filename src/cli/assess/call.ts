@@ -3,7 +3,7 @@ import { findKeys } from "../../commands/command-keys.ts";
 import { commandNamed, lookup } from "../../commands/table.ts";
 import { libraryOfData } from "../../machine/script/libraries/names.ts";
 
-/** What a command serves, if it does not serve a lock. */
+/** The purposes of commands that do not serve a lock. */
 export type Use = "cache" | "queue" | "counters" | "messages" | "data";
 
 export interface Call {

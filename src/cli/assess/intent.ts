@@ -11,7 +11,7 @@ import type { Finding } from "./touches.ts";
 export interface Intent {
   /** One for each key that may be a lock. If there are none, the request certainly has its `use`. */
   readonly findings: readonly Finding[];
-  /** What the request serves if its keys turn out to be no locks. Null if it keeps no data. */
+  /** The request's purpose if its keys turn out not to be locks. Null if it keeps no data. */
   readonly use: Use | null;
   /** True for a script that also writes other keys, which a move of the lock would take along. */
   readonly hasOtherWrites?: boolean;

@@ -58,7 +58,7 @@ export interface Report {
   readonly tenant: TenantReport | null;
   /** One for each database with locks. */
   readonly imports: readonly ImportReport[];
-  /** What the report does not cover. */
+  /** The gaps in the report. */
   readonly caveats: readonly string[];
 }
 

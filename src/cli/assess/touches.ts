@@ -35,7 +35,7 @@ export interface Touch {
   /** The first such key. */
   readonly key: string;
   readonly command: string;
-  /** What the command serves if the pattern is no lock. */
+  /** The command's purpose if the pattern is not a lock. */
   readonly use: Use;
   seen: number;
   library: string | null;

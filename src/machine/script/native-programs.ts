@@ -1,5 +1,5 @@
 /**
- * What the TypeScript equivalents of the scripts in `libraries/` have in common.
+ * The common part of the TypeScript equivalents of the scripts in `libraries/`.
  *
  * Each program either returns exactly what the Lua script would return, or falls back to Lua before it has
  * run any command.

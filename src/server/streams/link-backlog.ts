@@ -24,7 +24,7 @@ interface Owner {
 interface WaitingStream {
   readonly sinceMs: Millis;
   frames: number;
-  /** True if it must not be opened any more. */
+  /** True if it must no longer be opened. */
   hasDeparted: boolean;
 }
 

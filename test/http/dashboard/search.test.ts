@@ -1,4 +1,4 @@
-/** What a search in the dashboard finds. */
+/** The results of a search in the dashboard. */
 import * as assert from "uvu/assert";
 import { PATTERN_BYTES_MAX } from "../../../src/base/limits.ts";
 import { mayChange } from "../../../src/http/dashboard/model/permissions.ts";

@@ -24,7 +24,7 @@ const PATTERN_BYTES_MAX = 8 * 1024;
 /** The cache also keeps the bodies of rejected and flushed scripts, which no memory limit counts. */
 const CACHED_BYTES_MAX = SCRIPTS_KNOWN_MAX * PATTERN_BYTES_MAX;
 
-/** What the catalogue knows about a script. For an unknown script, every field but the first two is null or false. */
+/** The catalogue's entry for a script. For an unknown script, every field but the first two is null or false. */
 export interface ScriptFacts {
   readonly body: string;
   readonly shebang: ReturnType<typeof readShebang>;
