@@ -8,7 +8,7 @@ import { newEngine, shaOf } from "./script-fixture.ts";
 import * as vectors from "./vectors.ts";
 
 /** After adding a sample script, compute each digest again with the sources of its release. */
-const DIGESTS = [[17, "c636c591c54e103fc71326e63e9a7fcc0ca588d5"]] as const;
+const DIGESTS = [[17, "4b7b1623f08d367d196d43544a2568ffb9f23255"]] as const;
 
 const BODIES = [...Object.values(vectors).flat(), ...clientScripts]
   .map(({ body }) => body)
