@@ -38,6 +38,7 @@ export class LinkBacklog implements IntakeClient {
   /** By handle. */
   readonly streams = new Map<number, WaitingStream>();
   #servedAtMs: Millis = 0;
+  #fedAtMs: Millis = 0;
   #bodies: Uint8Array[] = [];
   #head = 0;
   readonly #intake: Intake;
@@ -56,6 +57,11 @@ export class LinkBacklog implements IntakeClient {
     return this.bytes >= Math.min(BYTES_MAX, this.#intake.bytesPerClient);
   }
 
+  /** How long no further input has joined the backlog. Behind a full one, input may wait in the socket. */
+  get quietMs(): Millis {
+    return this.isFull ? 0 : this.#owner.nowMs() - this.#fedAtMs;
+  }
+
   get last(): Uint8Array | undefined {
     return this.#bodies.at(-1);
   }
@@ -71,9 +77,10 @@ export class LinkBacklog implements IntakeClient {
     this.bytes += body.length + FRAME_OVERHEAD_BYTES;
     const handle = fedStreamOf(body);
     if (handle === null) return;
+    this.#fedAtMs = this.#owner.nowMs();
     const stream = this.streams.get(handle);
     if (stream !== undefined) stream.frames += 1;
-    else this.streams.set(handle, { sinceMs: this.#owner.nowMs(), frames: 1, hasDeparted: false });
+    else this.streams.set(handle, { sinceMs: this.#fedAtMs, frames: 1, hasDeparted: false });
   }
 
   resumeDispatch(): void {

@@ -50,15 +50,16 @@ suite("server/streams/link-backlog", (test) => {
     assert.ok(link.writes > 10, `${link.writes} writes`);
   });
 
-  test("a short burst is served completely", () => {
+  test("a burst that nothing follows is served completely, however long it takes", () => {
     const link = new SlowLink();
-    link.send(...link.streams(acquisitions(200)));
+    link.send(...link.streams(acquisitions(900)));
 
-    assert.equal(link.replies, Array<string>(200).fill("+OK"));
+    assert.equal(link.replies, Array<string>(900).fill("+OK"));
   });
 
-  test("behind a second of frames, acquisitions are refused, but not releases or resent commands", () => {
+  test("behind a second of input, acquisitions are refused, but not releases or resent commands", () => {
     const link = new SlowLink();
+    link.followUp = () => (link.outputs.length < 600 ? link.streams(["PING"]) : []);
     link.send(
       ...link.streams(acquisitions(600)),
       ...link.streams(["DEL k0"]),
@@ -68,7 +69,7 @@ suite("server/streams/link-backlog", (test) => {
     const { replies } = link;
     assert.is(replies[200], "+OK");
     assert.match(replies[599] ?? "", REFUSED);
-    assert.equal(replies.slice(600), [":1", "+OK"]);
+    assert.equal(replies.slice(600, 602), [":1", "+OK"]);
   });
 
   test("an old stamp alone refuses nothing", () => {

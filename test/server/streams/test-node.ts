@@ -127,11 +127,19 @@ export class TestNode {
   }
 }
 
+function encodeFrames(frames: readonly AgentFrame[]): Buffer {
+  const writer = new ByteWriter();
+  for (const frame of frames) writeFrame(writer, frame);
+  return Buffer.from(writer.take());
+}
+
 export class TestLink {
   readonly frames: NodeFrame[] = [];
   readonly socket: SimSocket;
   /** The node's writes to the link. */
   writes = 0;
+  /** Returns the frames that follow a write of the node. */
+  followUp = (): AgentFrame[] => [];
   #confirmedFrames = 0;
   readonly #node: TestNode;
   readonly #frontEnd: FrontEnd;
@@ -145,6 +153,8 @@ export class TestLink {
         "latin1",
       );
       this.writes += 1;
+      const more = encodeFrames(this.followUp());
+      if (more.length > 0) frontEnd.process.post(0, () => this.socket.emit("data", more));
       splitter.push(
         bytes,
         (body) => this.frames.push(present(decodeNodeFrame(body), "a valid frame")) > 0,
@@ -202,9 +212,7 @@ export class TestLink {
   }
 
   send(...frames: readonly AgentFrame[]): void {
-    const writer = new ByteWriter();
-    for (const frame of frames) writeFrame(writer, frame);
-    this.write(Buffer.from(writer.take()));
+    this.write(encodeFrames(frames));
   }
 
   /** The end arrives in the same event loop iteration as the frames. */
