@@ -23,20 +23,38 @@ function lines(text: string): DumpLine[] {
     .map((line) => JSON.parse(line) as DumpLine);
 }
 
+const [inGroup0, inGroup1] = ["{lock-0}", "{lock-2}"];
+
+/**
+ * Runs `use` with a killed node whose log still has six writes to group 1. A node checkpoints its groups if its periodic
+ * check falls between two requests, and the dump omits the entries before a checkpoint, so such a node is replaced.
+ */
+async function withUncheckpointedLog(use: (paxlock: Paxlock) => Promise<void>): Promise<void> {
+  for (let isUsed = false; !isUsed;) {
+    await withPaxlock({ args: ["--groups", "2"] }, async (paxlock) => {
+      const client = await paxlock.client();
+      const set = async (tag: string, index: number): Promise<unknown> =>
+        client.call("SET", tag + index, `\xff owner "${index}"`, "NX", "PX", 60_000);
+      // Two rounds give each group several entries.
+      for (const indexes of [
+        [0, 1, 2],
+        [3, 4, 5],
+      ])
+        await Promise.all(indexes.flatMap((at) => [set(inGroup0, at), set(inGroup1, at)]));
+      await paxlock.kill();
+      const checkpoint = /^group 1: .* (\d+) rows/m.exec(await dump(paxlock));
+      if (Number(checkpoint?.[1] ?? 0) > 0) return;
+      isUsed = true;
+      await use(paxlock);
+    });
+  }
+}
+
 suite(
   "cli/log-dump",
   (test) => {
     test("the dump shows log indexes, ballots, times and operations, filtered by group and first index", async () => {
-      await withPaxlock({ args: ["--groups", "2"] }, async (paxlock) => {
-        const client = await paxlock.client();
-        // A new node checkpoints group 0 once, at some moment, so only group 1 is sure to keep its entries.
-        const [inGroup0, inGroup1] = ["{lock-0}", "{lock-2}"];
-        for (let index = 0; index < 6; index += 1) {
-          for (const tag of [inGroup0, inGroup0, inGroup1])
-            await client.call("SET", tag + index, `\xff owner "${index}"`, "NX", "PX", 60_000);
-        }
-        await paxlock.kill();
-
+      await withUncheckpointedLog(async (paxlock) => {
         const text = await dump(paxlock);
         const all = lines(await dump(paxlock, "--json"));
         const records = all.filter((line): line is RecordLine => line.kind === "record");
