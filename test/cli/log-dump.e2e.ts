@@ -30,7 +30,8 @@ const [inGroup0, inGroup1] = ["{lock-0}", "{lock-2}"];
  * check falls between two requests, and the dump omits the entries before a checkpoint, so such a node is replaced.
  */
 async function withUncheckpointedLog(use: (paxlock: Paxlock) => Promise<void>): Promise<void> {
-  for (let isUsed = false; !isUsed;) {
+  const attempt = { isUsed: false };
+  while (!attempt.isUsed) {
     await withPaxlock({ args: ["--groups", "2"] }, async (paxlock) => {
       const client = await paxlock.client();
       const set = async (tag: string, index: number): Promise<unknown> =>
@@ -44,7 +45,7 @@ async function withUncheckpointedLog(use: (paxlock: Paxlock) => Promise<void>): 
       await paxlock.kill();
       const checkpoint = /^group 1: .* (\d+) rows/m.exec(await dump(paxlock));
       if (Number(checkpoint?.[1] ?? 0) > 0) return;
-      isUsed = true;
+      attempt.isUsed = true;
       await use(paxlock);
     });
   }
