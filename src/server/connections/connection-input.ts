@@ -569,7 +569,9 @@ export class ConnectionInput<Owner extends InputOwner> implements Pipeline {
     if (this.#lifecycle.isClosed || (pausedBy & PAUSE.blocked) !== 0) return false;
     if ((pausedBy & PAUSE.heldBack) !== 0) return (pausedBy & PAUSE.fairQueue) !== 0;
     const pauses = PAUSE.heavyWindow | PAUSE.postponed | PAUSE.staleInput;
-    if ((pausedBy & pauses) !== 0 || this.awaitsTurn) return true;
+    if ((pausedBy & pauses) !== 0 || this.#host.intake.isWaiting(this)) return true;
+    // The time budget alone begins no lag, because a burst of single commands is no overload.
+    if (this.#lag !== null && this.awaitsTurn) return true;
     return (pausedBy & PAUSE.backPressure) !== 0 && this.#output.unsentBytes() < OUTPUT_PAUSE_BYTES;
   }
 
