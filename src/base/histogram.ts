@@ -3,7 +3,7 @@ import type { Millis } from "./ids.ts";
 
 export interface Buckets {
   indexOf(duration: number): number;
-  /** Returns the duration that stands for all those in a bucket. */
+  /** Returns the duration that represents a bucket. */
   durationOf(index: number): number;
 }
 

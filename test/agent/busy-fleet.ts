@@ -23,7 +23,7 @@ const LEASE = { ms: 10_000, renewalMs: 500 };
 /** The longest time that the other tenant may go without a lock, and what the failure of a leader adds to it. */
 const GAP_MS_MAX = { usual: 2_000, election: 1_500 };
 
-/** The time that libraries are told to wait for a reply. It applies while no node has failed. */
+/** The reply timeout that the manual recommends. It applies while no node has failed. */
 const REPLY_MS_MAX = 3_000;
 
 const STEP_MS = 10;

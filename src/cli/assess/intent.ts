@@ -38,7 +38,7 @@ export function isScript({ name }: Call): boolean {
   return SCRIPTS.has(name);
 }
 
-/** True for a key or channel that a library uses besides a lock. A name that could be data counts only beside its lock. */
+/** True for a key or channel that a library uses besides a lock. A name that could be data counts only together with its lock. */
 export function isCompanion(name: string, beside: readonly string[] = []): boolean {
   const companion = companionOf(name);
   return (

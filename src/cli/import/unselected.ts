@@ -78,7 +78,7 @@ export class Unselected {
     const reply = command === undefined ? [] : await redis.call(command, key, ...args);
     const contents = typeof reply === "string" ? [reply] : itemsOf(reply).map(textOf);
     const judgement = judgeKey({ key, type, hasTtl, contents });
-    // A companion stands for its lock. One that all locks share holds no state.
+    // A companion represents its lock. One that all locks share holds no state.
     const [lock] = companionOf(key)?.locks ?? [key];
     if (type === "none" || lock === undefined || !mayBeLock(judgement)) return;
     const pattern = withoutAddresses(patternOf(lock));

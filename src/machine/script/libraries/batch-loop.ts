@@ -18,7 +18,7 @@ const RENEWING_CALL =
   /redis \. call \( "(?:exists|type|p?ttl|get|hget|hexists|zscore|p?expire|zadd)" ,/g;
 
 /**
- * The tokens that may remain of an iteration. The words in upper case stand for a renewing call, the lock's first key,
+ * The tokens that may remain of an iteration. The words in upper case represent a renewing call, the lock's first key,
  * one of its further keys, and a permitted argument.
  */
 const PERMITTED =

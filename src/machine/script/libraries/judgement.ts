@@ -27,7 +27,7 @@ export const SEEN = {
   read: 64,
   /** Mostly created the key right after a read had missed it. */
   filled: 128,
-  /** Read and deleted the value in one step, whoever had written it. */
+  /** Read and deleted the value in one step, without checking its owner. */
   consumed: 256,
 } as const;
 
