@@ -61,6 +61,8 @@ export function loadNodeConfiguration(argv: readonly string[]): Configuration {
     );
   if (client.application !== undefined)
     throw new UsageError(`${configFile} sets application, which is for agents`);
+  const [relay] = client.relay?.keys() ?? [];
+  if (relay !== undefined) throw new UsageError(`${configFile} sets ${relay}, which is for agents`);
   if (history.some(needsLauncher)) {
     throw new UsageError(
       "--history embedded works only with paxlock local (for one node, add --nodes 1); otherwise give a postgres:// URL",

@@ -1,7 +1,13 @@
 /** The lines of a configuration file that are not options of a node, and so have no environment variable. */
+import { resolve } from "node:path";
 import { IDENTITY_DIGITS, isIdentity } from "../base/identity/cluster-identity.ts";
 import type { FileLine } from "./config-file.ts";
 import { fromBytes } from "./values.ts";
+
+/** The directives that name the certificate files of an agent's relay. */
+export const RELAY_FILES = ["relay-ca-cert-file", "relay-cert-file", "relay-key-file"] as const;
+
+export const RELAY_DIRECTIVES = ["relay", ...RELAY_FILES] as const;
 
 /** The defaults of `--address` and `--user` for client commands. Each is empty if the file has no such line. */
 export interface ClientDefaults {
@@ -18,6 +24,8 @@ export interface ClientDefaults {
   readonly clusterIdentity?: string;
   /** The default of the agent's `--application`. */
   readonly application?: string;
+  /** The defaults of the agent's options in {@link RELAY_DIRECTIVES}, by name. Omitted if the file has none. */
+  readonly relay?: ReadonlyMap<string, string>;
 }
 
 export const NO_CLIENT_DEFAULTS: ClientDefaults = { address: "", user: "" };
@@ -43,7 +51,10 @@ export const DIRECTIVE_NAMES: readonly string[] = [
   "metrics-address",
   "cluster-identity",
   "application",
+  ...RELAY_DIRECTIVES,
 ];
+
+const PATH_DIRECTIVES: ReadonlySet<string> = new Set(["unixsocket", ...RELAY_FILES]);
 
 const PATH_BASES: readonly string[] = ["config-file", "working-directory"];
 
@@ -71,7 +82,7 @@ export function takeDirectives(lines: readonly FileLine[]): FileDirectives {
     if (name === "cluster-identity" && !isIdentity(value))
       return bad(`must set ${name} to the ${IDENTITY_DIGITS} digits that PAXOS.IDENTITY returns`);
     if (name === "application" && values.length > 1) return bad(`gives ${name} several values`);
-    if (name === "unixsocket" && values.length > 1) {
+    if (PATH_DIRECTIVES.has(name) && values.length > 1) {
       return bad(`gives ${name} several values; quote a path that contains spaces`);
     }
     found.set(name, value);
@@ -80,6 +91,7 @@ export function takeDirectives(lines: readonly FileLine[]): FileDirectives {
   const clusterIdentity = found.get("cluster-identity");
   const application = found.get("application");
   const unixSocket = found.get("unixsocket");
+  const relay = new Map([...found].filter(([name]) => name.startsWith("relay")));
   return {
     ok: true,
     client: {
@@ -88,11 +100,25 @@ export function takeDirectives(lines: readonly FileLine[]): FileDirectives {
       ...(metricsAddress !== undefined && { metricsAddress }),
       ...(clusterIdentity !== undefined && { clusterIdentity }),
       ...(application !== undefined && { application }),
+      ...(relay.size > 0 && { relay }),
       ...(found.get("follow-nodes")?.toLowerCase() === "yes" && { followsNodes: true }),
       ...(unixSocket !== undefined && { unixSocket }),
       ...(found.get("allow-remote")?.toLowerCase() === "yes" && { allowsRemote: true }),
     },
     hasOwnPaths: found.get("paths-relative-to") === "config-file",
     lines: lines.filter((line) => !isDirective(line)),
+  };
+}
+
+/** Makes the relative paths of the directives start at `base`. */
+export function withDirectivePathsFrom(base: string, client: ClientDefaults): ClientDefaults {
+  const { unixSocket, relay } = client;
+  const lines = [...(relay ?? [])].map(
+    ([name, value]) => [name, PATH_DIRECTIVES.has(name) ? resolve(base, value) : value] as const,
+  );
+  return {
+    ...client,
+    ...(unixSocket !== undefined && { unixSocket: resolve(base, unixSocket) }),
+    ...(relay !== undefined && { relay: new Map(lines) }),
   };
 }

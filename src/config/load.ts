@@ -15,7 +15,12 @@ import { REPLICA_COUNTS } from "../base/replica-counts.ts";
 import { notUtf8, parseConfigFile, utf8Bytes, type FileLine } from "./config-file.ts";
 import type { Configuration } from "./configuration.ts";
 import { buildConfiguration } from "./configuration.ts";
-import { DIRECTIVE_NAMES, NO_CLIENT_DEFAULTS, takeDirectives } from "./file-directives.ts";
+import {
+  DIRECTIVE_NAMES,
+  NO_CLIENT_DEFAULTS,
+  takeDirectives,
+  withDirectivePathsFrom,
+} from "./file-directives.ts";
 import { patternWarnings } from "./key-patterns.ts";
 import type { Option, OptionName } from "./options.ts";
 import { environmentName, EXEC_VARIABLES, findOption, OPTIONS } from "./options.ts";
@@ -207,9 +212,7 @@ class Loader {
     const settings = parseAll(found.values());
     if (settings instanceof Problem || !parsed.hasOwnPaths) return settings;
     const base = dirname(resolve(this.#input.workingDirectory, path));
-    const { unixSocket } = parsed.client;
-    if (unixSocket !== undefined)
-      this.#client = { ...parsed.client, unixSocket: resolve(base, unixSocket) };
+    this.#client = withDirectivePathsFrom(base, parsed.client);
     return withPathsFrom(base, settings);
   }
 

@@ -6,6 +6,7 @@ import type { Login } from "../../agent/frames.ts";
 import { formatEndpoint } from "../../base/address.ts";
 import { errorMessage } from "../../base/error-message.ts";
 import type { Configuration } from "../../config/configuration.ts";
+import { RELAY_FILES } from "../../config/file-directives.ts";
 import { toBytes } from "../../config/values.ts";
 import { parseCertificates } from "../../transport/certificate-expiry.ts";
 import { parseAddressList, targetOf, type Target } from "../connection/target.ts";
@@ -13,6 +14,7 @@ import { UsageError } from "../output/complain.ts";
 import { loadProcessConfiguration, type SplitOptions } from "../own-options.ts";
 import { configuredIdentity } from "./cluster-check.ts";
 import { defaultNodesPath } from "./nodes-file.ts";
+import { relayTargetOf, type RelayTarget } from "./relay-target.ts";
 import type { OwnCertificates } from "./trust-check.ts";
 
 /** The interval at which the files are checked for changes. Unlike events, polling notices a replaced symbolic link. */
@@ -31,6 +33,8 @@ export interface Access {
   /** Has a prepared context, so that a dial does not parse the certificates again. */
   readonly tls: ConnectionOptions | undefined;
   readonly certificates: OwnCertificates;
+  /** The Redis server of a migration, or null. A reload can change it, but neither adds nor removes it. */
+  readonly relay: RelayTarget | null;
 }
 
 export class Settings {
@@ -63,9 +67,11 @@ export class Settings {
   watch(onChange: (problem: string | null) => void): void {
     const watched = new Set<string>();
     const watchNewFiles = (): void => {
+      const relay = relayOptions(this.#options, this.#latest);
       for (const path of [
         ...this.#files.keys(),
         ...Object.values<string>({ ...this.#latest.tlsFiles }),
+        ...RELAY_FILES.map((name) => relay.get(name) ?? ""),
       ]) {
         if (watched.has(path) || !isFile(path)) continue;
         watched.add(path);
@@ -89,7 +95,10 @@ export class Settings {
       if (old.login?.user !== next.login?.user) return "restart the agent to change its user";
       if ((old.tls === undefined) !== (next.tls === undefined))
         return "restart the agent to turn TLS on or off";
-      this.#access = next;
+      if (old.relay === null && next.relay !== null)
+        return "restart the agent to turn the relay on";
+      // The open connections stay with the relay, so it runs until the next start.
+      this.#access = { ...next, relay: next.relay ?? old.relay };
       return null;
     } catch (thrown) {
       return errorMessage(thrown as Error);
@@ -147,7 +156,12 @@ function accessOf(options: SplitOptions, configuration: Configuration): Access {
     application: applicationOf(options, configuration),
     tls: tls === undefined ? undefined : { secureContext: createSecureContext(tls), ...verified },
     certificates: { chain: certificatesIn(tls?.cert), authorities: certificatesIn(tls?.ca) },
+    relay: relayTargetOf(relayOptions(options, configuration)),
   };
+}
+
+function relayOptions({ own }: SplitOptions, { client }: Configuration): Map<string, string> {
+  return new Map([...(client.relay ?? []), ...own]);
 }
 
 function certificatesIn(pem: ConnectionOptions["ca"]): X509Certificate[] {

@@ -1,5 +1,5 @@
 /** Defines `paxlock agent`. */
-import type { Command } from "./definition.ts";
+import type { Command, CommandOption } from "./definition.ts";
 import { USER_OPTION } from "./shared-options.ts";
 
 /** How long `paxlock agent --ready` waits. */
@@ -7,6 +7,29 @@ export const AGENT_READY_WAIT_MS = { default: 3_000, max: 3_600_000 } as const;
 
 /** How long a stopping agent waits for outstanding replies. It covers a failover. */
 export const AGENT_STOP_MS = 10_000;
+
+/** `paxlock app create` writes these options to the agent's configuration. */
+export const RELAY_OPTIONS = [
+  {
+    name: "relay",
+    placeholder: "URL",
+    meaning:
+      "The Redis master to which the agent relays requests until paxlock migrate has moved the locks: redis[s]://host[:port][/database], without a login. The relay options are also directives of the agent's --config file.",
+    repeats: true,
+  },
+  {
+    name: "relay-ca-cert-file",
+    placeholder: "path",
+    meaning: "CA certificates that verify that Redis server.",
+    default: "the system's",
+  },
+  {
+    name: "relay-cert-file",
+    placeholder: "path",
+    meaning: "Client certificate for that Redis server.",
+  },
+  { name: "relay-key-file", placeholder: "path", meaning: "Private key of that certificate." },
+] as const satisfies readonly CommandOption[];
 
 export const AGENT_COMMAND = {
   name: "agent",
@@ -76,6 +99,7 @@ export const AGENT_COMMAND = {
         "Serves /metrics, /livez and /readyz over HTTP, without a login. An empty host means all interfaces.",
       default: "metrics-address in the --config file, or off",
     },
+    ...RELAY_OPTIONS,
     {
       name: "ready",
       meaning:

@@ -28,7 +28,7 @@ export function sourceOf(
     userMayBePassword: login.userMayBePassword === true && passwordFile === undefined,
     password:
       passwordFile === undefined ? toBytes(login.password ?? "") : readPassword(passwordFile),
-    tls: login.tls === true ? sourceTls(own, endpoint.host) : undefined,
+    tls: login.tls === true ? redisTls(TLS_OPTIONS, own, endpoint.host) : undefined,
   };
   return { address, db: login.db ?? null };
 }
@@ -41,12 +41,17 @@ function readPassword(path: string): string {
   }
 }
 
-function sourceTls(own: ReadonlyMap<string, string>, host: string): ConnectionOptions {
+/** Reads the files that `names` select from `own`. Throws a `UsageError` if one is invalid. */
+export function redisTls(
+  names: readonly [ca: string, cert: string, key: string],
+  own: ReadonlyMap<string, string>,
+  host: string,
+): ConnectionOptions {
   const file = (option: string): { option: string; path: string } => ({
     option,
     path: own.get(option) ?? "",
   });
-  const [ca, cert, key] = [file(TLS_OPTIONS[0]), file(TLS_OPTIONS[1]), file(TLS_OPTIONS[2])];
+  const [ca, cert, key] = [file(names[0]), file(names[1]), file(names[2])];
   if ((cert.path === "") !== (key.path === "")) {
     throw new UsageError(`give both --${cert.option} and --${key.option}`);
   }
