@@ -125,6 +125,8 @@ export class Lane {
   #ranEarly: Map<KeySlot, number> | null = null;
   /** The highest number ever stored in {@link #ranEarly}. */
   #lastRanEarly = 0;
+  /** The highest number of a request that was sent while an earlier one was held. */
+  #lastPassing = 0;
 
   get inFlight(): number {
     return this.#sent - this.#replied;
@@ -152,8 +154,9 @@ export class Lane {
   recordSent(request: RoutedRequest): void {
     request.sendIndex = this.#sent;
     this.#sent += 1;
-    // An earlier request that is held may be sent before this one has its reply, and must then know that it was passed.
-    if (this.releases !== null && this.#firstWaiting < request.number) this.#noteRanEarly(request);
+    // The held request may be sent before this one has its reply. Only that reply shows whether this one has run.
+    request.passesHeld = this.releases !== null && this.#firstWaiting < request.number;
+    if (request.passesHeld) this.#lastPassing = Math.max(this.#lastPassing, request.number);
     if (request.reach === "confined") this.#confined += 1;
     if (request.method !== "write") {
       this.#reads += 1;
@@ -189,7 +192,7 @@ export class Lane {
   recordReply(request: RoutedRequest, mayHaveRun: boolean): void {
     const { sendIndex, number } = request;
     const areEarlierReplied = sendIndex === this.#replied && sendIndex > this.#lastReplied;
-    const isEarly = !areEarlierReplied || this.#firstWaiting < number;
+    const isEarly = request.passesHeld || !areEarlierReplied || this.#firstWaiting < number;
     this.#replied += 1;
     this.#lastReplied = Math.max(this.#lastReplied, sendIndex);
     this.isExclusive = false;
@@ -212,14 +215,14 @@ export class Lane {
     this.#lastRanEarly = Math.max(this.#lastRanEarly, number);
   }
 
-  /** True if any later request of the same connection has run. */
-  hasAnyRunAfter({ number }: RoutedRequest): boolean {
-    return this.#lastRanEarly > number;
+  /** True if a later request of the same connection has run, or may run first. */
+  mayBePassed({ number }: RoutedRequest): boolean {
+    return Math.max(this.#lastRanEarly, this.#lastPassing) > number;
   }
 
   /** True if a later request has run that may have touched one of the same slots, or released a lock. The request must not run then. */
   hasConflictAfter(request: RoutedRequest): boolean {
-    if (!this.hasAnyRunAfter(request)) return false;
+    if (this.#lastRanEarly <= request.number) return false;
     if (request.reach === "any" || this.lastUnheldRelease > request.number) return true;
     const { number, slots } = request;
     return [ANY_SLOT, ...slots].some((slot) => (this.#ranEarly?.get(slot) ?? 0) > number);
@@ -269,6 +272,8 @@ export class RoutedRequest implements ReplySink {
   isUnconfinable = false;
   /** True if the slots of the request are in {@link Lane.reservedSlots}. */
   reservesSlots = false;
+  /** True if an earlier request was held at the latest send. */
+  passesHeld = false;
   rank: Rank = RANK.holding;
   /** True once all groups have been asked for the slot of the request's ticket. */
   isSearching = false;

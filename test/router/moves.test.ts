@@ -122,6 +122,45 @@ suite("router/moves", (test) => {
     }
   });
 
+  test("no pipeline of three commands notices that a slot moves away, whichever of them arrive too late", () => {
+    const world = ClusterWorld.ready();
+    const kinds = [
+      get,
+      (key: string) => append(key, "x"),
+      (key: string) => many("delete", key),
+      (key: string) => acquire(key, "me"),
+      (key: string) => release(key, "me"),
+    ];
+    const on = (tag: string) => kinds.map((make) => (name: string) => make(tag + name));
+    const commands = [...on("{a}"), ...on("{c}")];
+    const pipelines = on("{a}").flatMap((first) =>
+      commands.flatMap((second) => commands.map((third) => [first, second, third])),
+    );
+    /** The slot leaves its group in front of the command at index `late`. Fencing tokens are not compared. */
+    const repliesOf = (late: number | null) => {
+      const from = groupOf(anyNode(world), "a");
+      const leader = world.leader(from);
+      const runs = pipelines.map((pipeline) => ({ pipeline, lane: new Lane() }));
+      const columns = [0, 1, 2].map((index) => {
+        const step = { slots: slotsOf("a").text, to: 2 - from, move: 0, groups: 3 };
+        if (index === late) leader.write(from, moveOperation({ step: "leave", ...step }));
+        return runs.map(({ pipeline, lane }, at) =>
+          send(leader, present(pipeline[index], "a command")(`${late}:${at}`), lane),
+        );
+      });
+      const replies = columns.flat().map((answer) => world.answered(answer));
+      world.until("the slot has arrived", () => world.up.every(({ core }) => core.routes.isWhole));
+      assert.is(groupOf(leader, "a"), late === null ? from : 2 - from);
+      return replies.map((reply) => (Array.isArray(reply) ? "granted" : textOf(reply)));
+    };
+
+    const undisturbed = repliesOf(null);
+    for (const late of [0, 1, 2]) {
+      const different = repliesOf(late).filter((reply, at) => reply !== undisturbed[at]);
+      assert.equal([...new Set(different)], []);
+    }
+  });
+
   test("a request is rejected rather than reordered if its slot moves away and back before a later request runs", () => {
     const world = ClusterWorld.ready();
     const leader = world.leader(2);
