@@ -68,14 +68,15 @@ async function inspect(redis: Redis, { connections }: Assessment): Promise<strin
   ].filter((text) => text !== false);
 }
 
-async function follow(
+/** Writes the output of MONITOR to the log. The connection is of no use afterwards. */
+export async function follow(
   redis: Redis,
-  { log }: Assessment,
+  { log }: Pick<Assessment, "log">,
   { durationMs, signal, onStart }: WatchOptions,
 ): Promise<Omit<Outcome, "caveats">> {
   const lag = new LagMeter();
   let startMs: Millis | null = null;
-  const socket = redis.monitor();
+  const socket = redis.stream("MONITOR");
   const stopped = new AbortController();
   // Redis closes its side in turn, so the lines that it has sent are still read.
   const stop = (): void => {

@@ -14,7 +14,7 @@ import { repeat, timeSinceProgress } from "../connection/retry.ts";
 import { CommandFailed, EXIT, Unavailable } from "../output/complain.ts";
 import { PROBE_KEY, PROBE_SCRIPT, MARKER_PREFIX, markerKey, markerOf } from "./markers.ts";
 import { textOf } from "./redis.ts";
-import { isCounter, type SourceKey } from "./source-keys.ts";
+import { copyOf, type SourceKey } from "./source-keys.ts";
 import { ImportStopped } from "./stopped.ts";
 
 /** How long to retry without any progress. A tenant can be throttled for 30 seconds. */
@@ -64,14 +64,8 @@ const SET_NAME = ["CLIENT", "SETNAME", IMPORT_CLIENT_NAME];
 
 /** Builds the command that copies a key. `marker` is the key's current marker, or an empty string. */
 export function copyCommand(key: string, source: SourceKey, marker: string): Command {
-  const { args, lease, fieldExpiries, readAtMs } = source;
-  const command = isCounter(source) ? "incrby" : source.command;
+  const { ttl, command, args, fieldTtls } = copyOf(source);
   const keys = ["2", key, markerKey(key)];
-  const ttl = String(lease?.ttlMs ?? "");
-  const fieldTtls = [...(fieldExpiries ?? [])].flatMap(([field, atMs]) => [
-    field,
-    String(Math.max(1, atMs - readAtMs)),
-  ]);
   const value = [command, String(args.length), ...args, ...fieldTtls];
   return ["EVAL", COPY_SCRIPT, ...keys, marker, markerOf(source), ttl, ...value];
 }

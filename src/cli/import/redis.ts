@@ -75,9 +75,9 @@ export class Redis {
     throw new ImportStopped(`Redis ${this.name} rejected ${args[0] ?? ""}: ${reply.text}`);
   }
 
-  /** Sends MONITOR, and returns the socket, whose next bytes are the reply. No other command may follow. */
-  monitor(): Duplex {
-    return this.#client.stream("MONITOR");
+  /** Sends a command such as MONITOR, and returns the socket, whose next bytes are the reply. No call may follow. */
+  stream(...args: readonly string[]): Duplex {
+    return this.#client.stream(...args);
   }
 
   /** Returns the fields of INFO. */

@@ -5,7 +5,7 @@ import { isErrorReply, type ClientReply } from "../../resp/reply-parser.ts";
 import { itemsOf, textOf, type Redis } from "./redis.ts";
 
 /** The keys that are read or written in one pipeline. With 1 MB each, they must still fit in memory. */
-const BATCH_KEYS = 200;
+export const BATCH_KEYS = 200;
 
 const SCAN_COUNT = "1000";
 
@@ -53,6 +53,32 @@ export type ReadResult = SourceKey | string | null;
 export function isCounter({ command, args: [value = ""], lease }: SourceKey): boolean {
   if (command !== "set" || lease !== null || !/^-?\d{1,19}$/.test(value)) return false;
   return String(BigInt.asIntN(64, BigInt(value))) === value;
+}
+
+/** The arguments that write a key elsewhere. TTLs are in milliseconds, and `ttl` is empty without one. */
+export interface Copy {
+  readonly ttl: string;
+  readonly command: string;
+  readonly args: readonly string[];
+  /** Pairs of a hash field and its TTL. */
+  readonly fieldTtls: readonly string[];
+}
+
+/** `remaining` converts each TTL, as it was when the key was read. */
+export function copyOf(
+  source: SourceKey,
+  remaining = (ttlMs: number): number => Math.max(1, ttlMs),
+): Copy {
+  const { args, lease, fieldExpiries = [], readAtMs } = source;
+  return {
+    ttl: lease === null ? "" : String(remaining(lease.ttlMs)),
+    command: isCounter(source) ? "incrby" : source.command,
+    args,
+    fieldTtls: [...fieldExpiries].flatMap(([field, atMs]) => [
+      field,
+      String(remaining(atMs - readAtMs)),
+    ]),
+  };
 }
 
 /** True unless the key or each of its fields has a TTL. */
@@ -171,7 +197,8 @@ function elementsOf(type: string, items: readonly string[]): (readonly string[])
   return elements.sort(([one = ""], [other = ""]) => (one < other ? -1 : 1));
 }
 
-function timeMs(reply: ClientReply): number {
+/** Converts the reply to TIME. */
+export function timeMs(reply: ClientReply): number {
   const [seconds = 0, microseconds = 0] = itemsOf(reply).map((part) => Number(textOf(part)));
   return seconds * 1000 + Math.floor(microseconds / 1000);
 }

@@ -7,10 +7,10 @@
  *
  * The new values encode the old ones, so a repeated import can still print how to undo the block.
  */
-import { formatEndpoint } from "../../base/address.ts";
 import { isErrorReply } from "../../resp/reply-parser.ts";
 import { PROBE_KEY, PROBE_SCRIPT } from "./markers.ts";
 import { itemsOf, Redis, textOf, WITHOUT_IMPORT } from "./redis.ts";
+import { findReplicas } from "./replicas.ts";
 import { ImportStopped } from "./stopped.ts";
 
 const REPLICAS = "min-replicas-to-write";
@@ -55,7 +55,10 @@ export class WriteBlock {
     try {
       const block = new WriteBlock(await inspect(redis));
       await unblockedWrites(redis, () => Promise.resolve());
-      await block.#findReplicas(redis, new Set());
+      const { servers, failures } = await findReplicas(redis, inspect);
+      block.#replicas.push(...servers);
+      for (const { name, problem } of failures)
+        block.replicaProblems.push(`replica ${name} cannot be blocked: ${problem}`);
       return block;
     } catch (thrown) {
       if (!(thrown instanceof ImportStopped)) throw thrown;
@@ -169,34 +172,6 @@ export class WriteBlock {
 
   get #servers(): readonly Server[] {
     return [this.#master, ...this.#replicas];
-  }
-
-  async #findReplicas(parent: Redis, seen: Set<string>): Promise<void> {
-    for (const endpoint of await parent.replicas()) {
-      const name = formatEndpoint(endpoint);
-      if (seen.has(name)) continue;
-      seen.add(name);
-      let redis: Redis | null = null;
-      try {
-        redis = await Redis.open({ ...parent.address, ...endpoint });
-        redis.keepAlive();
-        // Behind NAT, the announced address can belong to an unrelated server.
-        const [own, parents] = [await redis.info(), await parent.info()];
-        if (
-          own.get("role") !== "slave" ||
-          own.get("master_replid") !== parents.get("master_replid")
-        ) {
-          throw new ImportStopped("the server at that address is not a synchronised replica");
-        }
-        const server = await inspect(redis);
-        await this.#findReplicas(redis, seen);
-        this.#replicas.push(server);
-      } catch (thrown) {
-        redis?.close();
-        if (!(thrown instanceof ImportStopped)) throw thrown;
-        this.replicaProblems.push(`replica ${name} cannot be blocked: ${thrown.message}`);
-      }
-    }
   }
 
   async #restore(): Promise<void> {
