@@ -82,3 +82,16 @@ export function decodeKeyRecords(texts: readonly string[]): KeyRecord[] | null {
   }
   return records;
 }
+
+/** The JSON text of a relay's TENANT REPORT. In a pause, it means that the relay has no command in flight. */
+export interface RelayReport {
+  readonly id: string;
+  readonly host: string;
+  readonly step: number;
+  readonly usesLockCommands: boolean;
+}
+
+/** Returns the name in Redis of a tenant's user. A relay to another database than the prepared one cannot log in. */
+export function relayUser(login: string, db: number, user: string): string {
+  return `${login}db${db}-${user}`;
+}

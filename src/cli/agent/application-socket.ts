@@ -18,7 +18,7 @@ const PAUSE_MS: Readonly<Record<"patience" | "interval", Millis>> = {
 };
 
 export class ApplicationSockets {
-  readonly #agent: Agent;
+  readonly #agent: Pick<Agent, "accept">;
   readonly #onDropped: () => void;
   readonly #inputs = new Set<Input>();
   readonly #stale = new StaleInput<Input>(
@@ -27,7 +27,7 @@ export class ApplicationSockets {
   );
 
   /** Create it in the event loop iteration in which the agent begins to accept connections. */
-  constructor(agent: Agent, onDropped: () => void) {
+  constructor(agent: Pick<Agent, "accept">, onDropped: () => void) {
     this.#agent = agent;
     this.#onDropped = onDropped;
     this.#stale.hold();

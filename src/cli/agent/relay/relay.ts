@@ -1,0 +1,111 @@
+/** The relay: passes an application's connections to Redis or to the agent during a migration. See `README.md`. */
+import type { Agent } from "../../../agent/agent.ts";
+import type { Login } from "../../../agent/frames.ts";
+import type { Pipe, PipeEvents } from "../../../agent/ports.ts";
+import {
+  dialNode,
+  forwardEvents,
+  pipeOf,
+  socketProblem,
+} from "../../../client/connector/sockets.ts";
+import { tlsFailure } from "../../connection/tls-failure.ts";
+import type { RelayTarget } from "../relay-target.ts";
+import { RelayedConnection, type RelayPorts } from "./relayed-connection.ts";
+import { Scripts } from "./scripts.ts";
+import { SideWatch, type Side } from "./side-watch.ts";
+import { Upstream, type Receiver } from "./upstream.ts";
+
+export interface Surroundings {
+  readonly agent: Pick<Agent, "accept">;
+  redis(): RelayTarget;
+  /** The agent's login for connections that do not log in themselves. */
+  login(): Login | null;
+  /** The relay has closed a connection that the application was still using. */
+  closed(reason: string): void;
+}
+
+export class Relay implements RelayPorts {
+  readonly scripts = new Scripts();
+  readonly surroundings: Surroundings;
+  readonly #connections = new Set<RelayedConnection>();
+  readonly #watches = new Map<string, SideWatch>();
+  #onStopped: (() => void) | null = null;
+
+  constructor(surroundings: Surroundings) {
+    this.surroundings = surroundings;
+  }
+
+  /** Like `Agent.accept`. */
+  accept(pipe: Pipe, port: number): PipeEvents {
+    const watches = [...this.#watches.values()];
+    if (watches.length > 0 && watches.every(({ side }) => side.phase === "done"))
+      return this.surroundings.agent.accept(pipe, port);
+    const connection = new RelayedConnection(this, pipe, port);
+    this.#connections.add(connection);
+    return connection;
+  }
+
+  /** Closes each connection after its outstanding replies. */
+  stop(onStopped: () => void): void {
+    if (this.#connections.size === 0) return onStopped();
+    this.#onStopped = onStopped;
+    for (const connection of this.#connections) connection.stop();
+  }
+
+  destroy(): void {
+    for (const connection of this.#connections) connection.failed();
+  }
+
+  closed(connection: RelayedConnection): void {
+    this.#connections.delete(connection);
+    if (this.#connections.size === 0) this.#onStopped?.();
+  }
+
+  watchOf(side: Side): SideWatch {
+    const watch =
+      this.#watches.get(side.tenant) ?? new SideWatch(side, (to) => this.openPaxlock(to, 0));
+    this.#watches.set(side.tenant, watch);
+    return watch;
+  }
+
+  openRedis(receiver: Receiver): Upstream {
+    const { address, tls } = this.surroundings.redis();
+    return new Upstream((events) => {
+      const socket = dialNode(address, tls).setKeepAlive(true, 15_000);
+      const describe = (error: Error): string => tlsFailure(error.message) ?? socketProblem(error);
+      forwardEvents(socket, events, (error) => describe(error).replace("node", "server"));
+      return pipeOf(socket);
+    }, receiver);
+  }
+
+  /** The agent sees the relay as the application. */
+  openPaxlock(receiver: Receiver, port: number): Upstream {
+    return new Upstream((events) => {
+      let isPaused = false;
+      const end = (): void => queueMicrotask(() => events.ended());
+      const ignore = (): void => undefined;
+      const write = (bytes: Uint8Array): boolean => {
+        events.data(bytes);
+        return !isPaused;
+      };
+      const stream = this.surroundings.agent.accept(
+        { write, end, close: end, destroy: end, pause: ignore, resume: ignore },
+        port,
+      );
+      return {
+        write: (bytes) => {
+          stream.data(bytes);
+          return true;
+        },
+        end: () => stream.ended(),
+        close: () => stream.ended(),
+        destroy: () => queueMicrotask(() => stream.failed("the connection was closed")),
+        pause: () => void (isPaused = true),
+        resume: () => {
+          isPaused = false;
+          stream.drained();
+        },
+      };
+    }, receiver);
+  }
+}
