@@ -19,6 +19,7 @@ import { LOCAL_COMMAND } from "./commands/local.ts";
 import { LOCKS_COMMAND } from "./commands/locks.ts";
 import { LOG_DUMP_COMMAND } from "./commands/log.ts";
 import { MEMBER_COMMAND } from "./commands/member.ts";
+import { MIGRATE_COMMAND } from "./commands/migrate.ts";
 import { MOVE_COMMAND } from "./commands/move.ts";
 import { PASSWORD_COMMAND } from "./commands/password.ts";
 import { RESTART_COMMAND } from "./commands/restart.ts";
@@ -45,6 +46,7 @@ const ROWS: readonly Row[] = [
   { definition: ASSESS_COMMAND, load: async () => (await import("./assess/assess.ts")).assess },
   { definition: INIT_COMMAND, load: async () => (await import("./init/init.ts")).init },
   { definition: APP_COMMAND, load: async () => (await import("./init/app.ts")).app },
+  { definition: MIGRATE_COMMAND, load: async () => (await import("./migrate/migrate.ts")).migrate },
   { definition: PASSWORD_COMMAND, load: async () => (await import("./init/password.ts")).password },
   { definition: RESTART_COMMAND, load: async () => (await import("./admin/restart.ts")).restart },
   { definition: STATUS_COMMAND, load: async () => (await import("./admin/status.ts")).status },

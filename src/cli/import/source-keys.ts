@@ -5,7 +5,7 @@ import { isErrorReply, type ClientReply } from "../../resp/reply-parser.ts";
 import { itemsOf, textOf, type Redis } from "./redis.ts";
 
 /** The keys that are read or written in one pipeline. With 1 MB each, they must still fit in memory. */
-export const BATCH_KEYS = 200;
+const BATCH_KEYS = 200;
 
 const SCAN_COUNT = "1000";
 

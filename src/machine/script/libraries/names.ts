@@ -99,3 +99,55 @@ export function endsByShortening(owner: string): boolean {
 export function libraryOfData(key: string): Library | null {
   return LIBRARIES.find(({ dataKeys }) => dataKeys?.test(key) === true) ?? null;
 }
+
+/** One name, or all names with a prefix. */
+export interface KeyRange {
+  readonly text: string;
+  readonly isPrefix: boolean;
+}
+
+/**
+ * Returns ranges that include every companion of the given locks, and the names that all locks share. Channels are
+ * included, because scripts declare them as keys.
+ */
+export function companionRanges(locks: readonly KeyRange[]): {
+  readonly ranges: KeyRange[];
+  readonly shared: string[];
+} {
+  const ranges = COMPANIONS.flatMap(({ rule: { template, lock = "<name>" } }) => {
+    const [, head, kind, tail = ""] = /^(.*?)<(name|tagged)>(.*)$/.exec(template) ?? [];
+    if (head === undefined) return [];
+    const [literal = "", ...rest] = tail.split("<");
+    return locks
+      .flatMap((range) => namesIn(range, lock))
+      .flatMap((name) => (kind === "tagged" ? taggedNames(name) : [name]))
+      .map(({ text, isPrefix }) => ({
+        text: head + text + (isPrefix ? "" : literal),
+        isPrefix: isPrefix || rest.length > 0,
+      }));
+  });
+  const shared = COMPANIONS.flatMap(({ rule: { template } }) =>
+    template.includes("<") ? [] : template,
+  );
+  return { ranges, shared };
+}
+
+/** Returns the application's names for the keys in the range that fit the template. */
+function namesIn({ text, isPrefix }: KeyRange, template: string): KeyRange[] {
+  if (!isPrefix) {
+    const name = compile(template).exec(text)?.groups?.["name"];
+    return name === undefined ? [] : [{ text: name, isPrefix }];
+  }
+  const [head = "", tail = ""] = template.split("<name>");
+  if (!text.startsWith(head) && !head.startsWith(text)) return [];
+  // The prefix may extend beyond the name.
+  const [name = ""] =
+    tail === "" ? [text.slice(head.length)] : text.slice(head.length).split(tail.charAt(0));
+  return [{ text: name, isPrefix }];
+}
+
+function taggedNames(name: KeyRange): KeyRange[] {
+  if (name.text.includes("{")) return [name];
+  if (name.isPrefix) return [name, { text: `{${name.text}`, isPrefix: true }];
+  return [{ text: `{${name.text}}`, isPrefix: false }];
+}

@@ -1,0 +1,207 @@
+/**
+ * The Redis master and its replicas, and this migration's users there.
+ *
+ * A command opens and names all its connections before it claims the tenant, and never reconnects. The next command
+ * closes them, so a command that was frozen or cut off can change nothing afterwards.
+ */
+import { relayUser } from "../../base/migration.ts";
+import { isErrorReply } from "../../resp/reply-parser.ts";
+import type { NodeAddress } from "../connection/node-client.ts";
+import { itemsOf, Redis, textOf } from "../import/redis.ts";
+import { findReplicas } from "../import/replicas.ts";
+import { newPassword, passwordRule } from "../init/client-files.ts";
+import { parseUsers, type AclUser } from "./acl.ts";
+import { LockKeys } from "./lock-keys.ts";
+import type { Plan } from "./tenant.ts";
+
+/** A tenant's user may run these too, but cannot list or reach other data. Redis 6.2 takes CLIENT as one command. */
+const COMMAND_RULES = [
+  ...["+@all", "-@dangerous", "-@admin", "-scan", "-randomkey", "-move", "-copy", "+info", "+role"],
+  ...["setname", "getname", "id", "tracking", "caching"].map((name) => `+client|${name}`),
+];
+
+export interface Server {
+  readonly redis: Redis;
+  /** The command that saves the users, or the reason why none does. */
+  save: readonly string[] | string;
+}
+
+export class Source {
+  readonly plan: Plan;
+  readonly keys: LockKeys;
+  readonly master: Redis;
+  /** The replicas, and then the master. The provider of a managed Redis copies the users itself. */
+  readonly servers: Server[] = [];
+  readonly replicaProblems: string[] = [];
+  readonly #owner: string;
+  readonly #opened: Redis[];
+  #copier: NodeAddress | null = null;
+  #hasSaved = false;
+
+  private constructor(master: Redis, plan: Plan, owner: string) {
+    this.master = master;
+    this.plan = plan;
+    this.keys = new LockKeys(plan.match);
+    this.#owner = owner;
+    this.#opened = [master];
+  }
+
+  static async use(
+    address: NodeAddress,
+    { plan, owner }: { readonly plan: Plan; readonly owner: string },
+    body: (source: Source) => Promise<void>,
+  ): Promise<void> {
+    const source = new Source(await Redis.open(address), plan, owner);
+    try {
+      await source.#inspect();
+      await body(source);
+    } finally {
+      await source.#close();
+    }
+  }
+
+  /** True for the users that this migration has created. */
+  isOurs(user: string): boolean {
+    return user === this.plan.id || user.startsWith(`${this.plan.id}-`);
+  }
+
+  /** True if `prepare` has run on this server. */
+  async isPrepared(): Promise<boolean> {
+    return (await usersOf(this.master)).some(({ name }) => this.isOurs(name));
+  }
+
+  /** Opens a connection to the lock keys. It has a temporary user, because the fence also covers the administrator. */
+  async connect(): Promise<Redis> {
+    if (this.#copier === null && !this.plan.isManaged) {
+      const [user, password] = [this.#name, newPassword()];
+      const rules = ["on", passwordRule(password), "allkeys", "allchannels", "+@all"];
+      await this.master.require("ACL", "SETUSER", user, ...rules);
+      this.#copier = { ...this.master.address, user, password, userMayBePassword: false };
+    }
+    const redis = await Redis.open(this.#copier ?? this.master.address);
+    this.#opened.push(redis);
+    await redis.require("CLIENT", "SETNAME", this.#name);
+    await redis.require("SELECT", String(this.plan.db));
+    return redis;
+  }
+
+  /** Closes the connections of all other commands. Call it after the claim, and before any change. */
+  async stopOtherCommands(): Promise<void> {
+    for (const { redis } of this.servers) {
+      for (const { name = "", id = "" } of await clientsOf(redis))
+        if (this.isOurs(name) && name !== this.#name)
+          await redis.require("CLIENT", "KILL", "ID", id);
+    }
+  }
+
+  /** Returns the arguments of ACL SETUSER for each user of the relay. They have the passwords of the tenant's users. */
+  relayRules(login: string, users: readonly AclUser[]): string[][] {
+    return users.map(({ name, rules }) => [
+      ...[relayUser(login, this.plan.db, name), "reset", "on"],
+      ...rules.filter((rule) => rule.startsWith("#")),
+      ...this.keys.globs.map((glob) => `~${glob}`),
+      ...["allchannels", ...COMMAND_RULES],
+    ]);
+  }
+
+  /** Also creates a user without rights, which identifies the source while the locks are in Paxlock. */
+  async admit(login: string, users: readonly AclUser[]): Promise<void> {
+    if (this.plan.isManaged) return;
+    await this.change(async (redis) => {
+      for (const rules of [[this.plan.id], ...this.relayRules(login, users)])
+        await redis.require("ACL", "SETUSER", ...rules);
+    });
+  }
+
+  /** Disconnects all relays, and deletes their users except those of `nextLogin`. Call {@link save} afterwards. */
+  async shutOutRelays(nextLogin: string): Promise<void> {
+    const { id, isManaged } = this.plan;
+    const isKept = (name: string): boolean =>
+      name === this.#name || (!isManaged && name.startsWith(nextLogin));
+    const shut = async ({ redis }: Server): Promise<void> => {
+      const names = itemsOf(await redis.require("ACL", "USERS")).map(textOf);
+      const command = isManaged ? ["CLIENT", "KILL", "USER"] : ["ACL", "DELUSER"];
+      for (const name of names)
+        if (name.startsWith(`${id}-`) && !isKept(name)) await redis.require(...command, name);
+    };
+    await Promise.all(this.servers.map(shut));
+  }
+
+  /** Deletes this migration's users, except this command's and those that `isKept` selects. */
+  async deleteUsers(isKept: (name: string) => boolean): Promise<void> {
+    if (this.plan.isManaged) return;
+    await this.change(async (redis) => {
+      for (const { name } of await usersOf(redis))
+        if (this.isOurs(name) && name !== this.#name && !isKept(name))
+          await redis.require("ACL", "DELUSER", name);
+    });
+  }
+
+  /** Changes each server and saves its users. The master is last, so that a failover loses no change. */
+  async change(step: (redis: Redis) => Promise<void>): Promise<void> {
+    for (const { redis } of this.servers) await step(redis);
+    await this.save();
+  }
+
+  async save(): Promise<void> {
+    this.#hasSaved = true;
+    const saving = this.servers.map(async ({ redis, save }) =>
+      typeof save === "string" ? null : redis.require(...save),
+    );
+    await Promise.all(saving);
+  }
+
+  /** Stops trying to save, because the operator keeps the users in Redis's startup settings. */
+  forgoSaving(): void {
+    for (const server of this.servers) server.save = "--allow-unsaved is given";
+  }
+
+  get #name(): string {
+    return `${this.plan.id}-command-${this.#owner}`;
+  }
+
+  async #inspect(): Promise<void> {
+    const { master } = this;
+    master.keepAlive();
+    await master.requireMaster();
+    const inspect = async (redis: Redis): Promise<Server> => {
+      await redis.require("CLIENT", "SETNAME", this.#name);
+      return { redis, save: this.plan.isManaged ? "it is managed" : await saveCommand(redis) };
+    };
+    if (!this.plan.isManaged) {
+      const { servers, failures } = await findReplicas(master, inspect);
+      this.#opened.push(...servers.map(({ redis }) => redis));
+      this.servers.push(...servers);
+      for (const { name, problem } of failures)
+        this.replicaProblems.push(`replica ${name} cannot be changed: ${problem}`);
+    }
+    this.servers.push(await inspect(master));
+  }
+
+  async #close(): Promise<void> {
+    // Nobody knows the password of a temporary user that stays, and the next command deletes it.
+    if (this.#copier !== null)
+      await this.master.call("ACL", "DELUSER", this.#name).catch(() => null);
+    if (this.#copier !== null && this.#hasSaved) await this.save().catch(() => null);
+    for (const redis of this.#opened) redis.close();
+  }
+}
+
+export async function usersOf(redis: Redis): Promise<AclUser[]> {
+  return parseUsers(await redis.require("ACL", "LIST"));
+}
+
+/** Returns the fields of CLIENT LIST. */
+export async function clientsOf(redis: Redis): Promise<Partial<Record<string, string>>[]> {
+  const lines = textOf(await redis.require("CLIENT", "LIST")).split("\n");
+  const fields = (line: string): [string, string][] =>
+    [...line.matchAll(/([\w-]+)=(\S*)/g)].map(([, name = "", value = ""]) => [name, value]);
+  return lines.filter((line) => line !== "").map((line) => Object.fromEntries(fields(line)));
+}
+
+async function saveCommand(redis: Redis): Promise<Server["save"]> {
+  const reply = await redis.call("CONFIG", "GET", "aclfile");
+  if (isErrorReply(reply)) return "it denies CONFIG GET";
+  if (textOf(itemsOf(reply)[1]) !== "") return ["ACL", "SAVE"];
+  return (await redis.rewriteProblem()) ?? ["CONFIG", "REWRITE"];
+}
