@@ -20,6 +20,7 @@ import type { RestoreReport, RestoreStep } from "../machine/restore/steps.ts";
 import type { ClusterRecord } from "../machine/access/records.ts";
 import type { ClusterCopy } from "./copy.ts";
 import { recordsOf } from "./loaded-records.ts";
+import { withoutPlan } from "../machine/migration/state.ts";
 
 /** A batch takes a few milliseconds to apply, and a few of them fit in one log entry. */
 const BATCH_BYTES = 192 * 1024;
@@ -117,7 +118,7 @@ function levelOf(reports: Reports): number {
 function missingLevel(copy: ClusterCopy, reports: Reports): number | null {
   const reached = levelOf(reports);
   if (copy.level <= reached) return null;
-  let needed = levelOfRecords([...catalogRecords(copy, [])].map(([, record]) => record));
+  let needed = levelOfRecords([...catalogRecords(copy, reports)].map(([, record]) => record));
   for (const part of copy.parts) {
     for (const record of recordsOf(part, 0)) needed = Math.max(needed, levelOfRecords([record]));
   }
@@ -280,7 +281,8 @@ function* catalogRecords(
   for (const { group } of groups) {
     for (const [name, fields] of copy.tenants) {
       const emptied = fields.get("id") ?? "";
-      const own = new Map([...fields, ["groups", owners], ["emptied", emptied]]);
+      const copied = group === 0 ? fields : withoutPlan(fields);
+      const own = new Map([...copied, ["groups", owners], ["emptied", emptied]]);
       yield [group, named("tenant", name, own)];
     }
     // Clients send the scripts that EVAL has cached again after NOSCRIPT.

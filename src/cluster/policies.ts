@@ -12,6 +12,7 @@ import { AddressPolicy } from "./members/address-policy.ts";
 import { Drains } from "./members/drains.ts";
 import { MembershipPolicy } from "./members/membership-policy.ts";
 import { RosterPolicy } from "./members/roster-policy.ts";
+import { MigrationPolicy } from "./migration-policy.ts";
 import { FastestMajority } from "./placement/fastest-majority.ts";
 import { PlacementPolicy } from "./placement/placement-policy.ts";
 import { QuotaPolicy } from "./quota-policy.ts";
@@ -57,6 +58,7 @@ export class Policies {
       new CounterMarks(context, ask),
       new RestoreGate(context),
       new QuotaPolicy(context),
+      new MigrationPolicy(context),
       new FastestMajority(context),
       new MembershipPolicy(context, this.leadership),
       this.preference,

@@ -90,7 +90,8 @@ export const ERROR_CODES: readonly ErrorCode[] = [
   },
   {
     code: "STALE",
-    meaning: "A request with the same SEQ ID and the same or a higher number has been applied.",
+    meaning:
+      "A request with the same SEQ ID and the same or a higher number has been applied, or a migration is at another step.",
     retry: "after-change",
     advice: "If you still need the request, send it with the next number.",
   },
@@ -124,6 +125,12 @@ export const ERROR_CODES: readonly ErrorCode[] = [
       "A split gave the tenant, user or default databases to another cluster. The command did not run.",
     retry: "after-change",
     advice: "Connect to an address in the message.",
+  },
+  {
+    code: "CLOSED",
+    meaning: "The tenant's locks are in Redis during a migration. The command did not run.",
+    retry: "after-change",
+    advice: "Connect through the agent's relay, or see paxlock migrate status.",
   },
   {
     code: "CROSSSLOT",

@@ -12,6 +12,7 @@ import type { LockName } from "../statistics/contended-locks.ts";
 import type { GroupSummary } from "./summary.ts";
 import type { GroupQueries } from "./queries.ts";
 import type { Agreement } from "./agreement.ts";
+import type { TenantMigration } from "../machine/migration/state.ts";
 
 export interface HostedGroup {
   readonly id: GroupId;
@@ -70,6 +71,10 @@ export interface HostedGroup {
   readonly isInService: boolean;
   /** The time until all write freezes have ended [R1], or 0. A follower counts from its last entry. */
   readonly freezeMs: Millis;
+  /** The current group time. A follower returns that of its last entry. */
+  readonly groupNowMs: Millis;
+  /** The tenants' migrations as this group has applied them, by name. */
+  readonly migrations: ReadonlyMap<string, TenantMigration>;
   /**
    * By node, a count that changes whenever a slot move brings one of its connected sessions. Null while slots may be
    * about to arrive.

@@ -9,6 +9,7 @@ export const INTERNAL_KINDS = [
   ...(["split-change", "split-seal", "split-found"] as const),
   "leader-preference" as const,
   "tenant-usage" as const,
+  "migration" as const,
   "backup-done" as const,
   "level-hold" as const,
   ...(["resent-read", "wait-cancel", "wait-undo", "streams-ended", "pops-delivered"] as const),

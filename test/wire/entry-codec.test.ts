@@ -31,6 +31,7 @@ import {
   placementEntry,
   preferenceEntry,
   popsDeliveredEntry,
+  migrationEntry,
   releaseFenceEntry,
   resentReadEntry,
   streamsEndedEntry,
@@ -549,6 +550,13 @@ suite("wire/entry-codec", (test) => {
     assert.equal(encodeEntry(releaseFenceEntry), bytes);
   });
 
+  test("the actions of a migration have their golden bytes", () => {
+    const bytes = golden("log-v2/migration", () => encodeEntry(migrationEntry));
+
+    assert.equal(decodeEntry(bytes), migrationEntry);
+    assert.equal(encodeEntry(migrationEntry), bytes);
+  });
+
   test("a resent read has its golden bytes", () => {
     const bytes = golden("receipts-v1/resent-read", () => encodeEntry(resentReadEntry));
 
@@ -599,6 +607,7 @@ suite("wire/entry-codec", (test) => {
         popsDeliveredEntry,
         waitCancelEntry,
         releaseFenceEntry,
+        migrationEntry,
       ),
       new Set(kinds),
     );

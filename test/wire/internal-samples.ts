@@ -342,6 +342,34 @@ export const releaseFenceEntry: Entry = {
   ],
 };
 
+export const migrationEntry: Entry = {
+  ...internalEntry,
+  operations: (
+    [
+      { name: "show", withPlan: true },
+      {
+        ...{ name: "set", expected: 300, phase: "draining", owner: "me", login: "l-", plan: "p" },
+        ...{ patienceMs: 2_000, floorMs: 5_000, isChecked: true },
+      },
+      { name: "expire", step: 301 },
+      { name: "check", step: 302 },
+      {
+        ...{ name: "adopt", id: "0.1" },
+        migration: {
+          ...{ step: 303, phase: "restored", owner: "me", login: "l-" },
+          ...{ deadlineMs: 70_000, floorMs: 5_000, isTimedOut: true },
+        },
+      },
+      { name: "clear", db: 40, step: 304 },
+      {
+        ...{ name: "load", db: 40, step: 305 },
+        records: [{ key: "k", ttl: "9", command: "hset", args: ["f", "v"], fieldTtls: ["f", "8"] }],
+      },
+      { name: "dump", db: 40, step: 306, after: "k" },
+    ] as const
+  ).map((action) => ({ kind: "migration", tenant: "team", action })),
+};
+
 export const resentReadEntry: Entry = {
   ...internalEntry,
   operations: [

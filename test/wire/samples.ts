@@ -352,6 +352,20 @@ const fields: {
     ...{ db: keyFields.db, user: text, stream: text, offset: row, stamp: time },
     ...{ releaseAfter: row, releaseThrough: row, refusedFrom: row, refusedThrough: row },
   },
+  migration: {
+    tenant: text,
+    action: fc.oneof(
+      recordOf({ name: tag("show"), withPlan: fc.boolean() }),
+      recordOf({ name: fc.constantFrom("expire", "check"), step: row }),
+      recordOf({ name: tag("dump"), db, step: row, after: fc.option(text) }),
+      recordOf({
+        ...{ name: tag("load"), db, step: row },
+        records: fc.array(
+          recordOf({ key: text, ttl: text, command: tag("hset"), args: texts, fieldTtls: texts }),
+        ),
+      }),
+    ),
+  },
   "resent-read": {
     ...{ user: text, stream: text, offset: row, stamp: time },
     operation: recordOf({ kind: tag("get"), ...keyFields }),

@@ -3,7 +3,7 @@ import { KeySlots } from "../../base/slots/key-slots.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { encodePacket } from "../moves/packet.ts";
 import { exportSlots } from "../moves/take-out.ts";
-import { findTenant, tenantNames } from "../access/tenants.ts";
+import { tenantCopies } from "../access/tenants.ts";
 import { countersOf } from "./counter-mark.ts";
 
 export interface SlotCopy {
@@ -30,9 +30,7 @@ export function copySlots(keyspace: Keyspace, wanted: KeySlots): SlotCopy {
     };
   }
   const { slots, tooLarge, rows } = exportSlots(keyspace, owned, { keeps: true });
-  const tenants = tenantNames(keyspace).map(
-    (name) => [name, [...(findTenant(keyspace, name) ?? [])]] as const,
-  );
+  const tenants = tenantCopies(keyspace);
   const { nowMs, tokenEpoch } = keyspace;
   const head = { ...countersOf(keyspace), slots: slots.text, nowMs, tokenEpoch, tenants };
   const packet = encodePacket({ ...head, bytes: 0, groups: 0 }, rows);

@@ -14,6 +14,7 @@ import { NO_OPTIONS } from "../locks/lock-records.ts";
 import { isTenantDatabase } from "../namespace.ts";
 import type { ClusterRecord } from "./records.ts";
 import { findRecord, recordNames, removeRecord, writeRecord } from "./records.ts";
+import { keepingNewerMigration, withoutPlan } from "../migration/state.ts";
 
 export type TenantRecord = ClusterRecord;
 
@@ -65,9 +66,10 @@ export function adoptTenant(keyspace: Keyspace, name: string, record: TenantReco
   for (const [other, known] of recordsOf(keyspace)) {
     if (other !== name && databaseOf(known) === db) removeTenant(keyspace, other);
   }
-  if (findTenant(keyspace, name)?.get("emptied") !== id) clearDatabase(keyspace, db);
+  const own = findTenant(keyspace, name);
+  if (own?.get("emptied") !== id) clearDatabase(keyspace, db);
   keyspace.quotas.limitsChanged(db);
-  writeTenant(keyspace, name, new Map([...record, ["emptied", id]]));
+  writeTenant(keyspace, name, new Map([...keepingNewerMigration(record, own), ["emptied", id]]));
 }
 
 /** Clears a tenant's database and deletes its record. */
@@ -86,14 +88,7 @@ export function clearDatabase(keyspace: Keyspace, db: number): void {
   const { locks } = keyspace;
   keyspace.flush(db);
   keyspace.quotas.forget(db);
-  for (const { rows } of [locks.waiters, locks.elements.waiters]) {
-    const waiters: Waiter[] = [];
-    rows.visitAfter(0, (waiter) => {
-      if (waiter.lock.db === db) waiters.push(waiter);
-      return true;
-    });
-    for (const waiter of waiters) cancelWait(keyspace, waiter);
-  }
+  for (const waiter of waitersOf(keyspace, db)) cancelWait(keyspace, waiter);
   const records: Lock[] = [];
   locks.records.of(db).visitAfter(0, (lock) => {
     records.push(lock);
@@ -104,6 +99,25 @@ export function clearDatabase(keyspace: Keyspace, db: number): void {
     lock.lastBreak = null;
     lock.revoke = null;
   }
+}
+
+/** Returns the queued lock requests of a database, and then its blocked pops. */
+export function waitersOf({ locks }: Keyspace, db: number): readonly Waiter[] {
+  const waiters: Waiter[] = [];
+  for (const { rows } of [locks.waiters, locks.elements.waiters]) {
+    rows.visitAfter(0, (waiter) => {
+      if (waiter.lock.db === db) waiters.push(waiter);
+      return true;
+    });
+  }
+  return waiters;
+}
+
+/** Returns the names and fields of all tenants, as they accompany moving slots. */
+export function tenantCopies(
+  keyspace: Keyspace,
+): readonly (readonly [string, readonly (readonly [string, string])[]])[] {
+  return recordsOf(keyspace).map(([name, record]) => [name, withoutPlan(record)]);
 }
 
 function recordsOf(keyspace: Keyspace): readonly (readonly [string, TenantRecord])[] {

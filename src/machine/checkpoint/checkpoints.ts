@@ -158,6 +158,7 @@ export class Checkpoints {
     keyspace.missingKeys.arrivals.restored();
     keyspace.history.restored();
     keyspace.restoreState.restored();
+    keyspace.migrations.invalidate();
     keyspace.receipts.horizons.restored();
     if (meta.stateBytesMax > 0) keyspace.limits.setEntryBytesMax(meta.stateBytesMax);
     if (rows.storedRows !== meta.storedRows) {

@@ -8,7 +8,7 @@ const HEAVY_KINDS: ReadonlySet<Operation["kind"]> = new Set([
   ...(["eval", "script-load", "transaction", "command", "guard", "element-pop"] as const),
   ...(["get", "getex", "getdel", "mget", "append", "copy", "rename", "scan", "randomkey"] as const),
   ...(["lock-info", "lock-state", "lock-queue", "lock-list", "lock-edges"] as const),
-  ...(["lock-revoke", "lock-break", "resent-read"] as const),
+  ...(["lock-revoke", "lock-break", "resent-read", "migration"] as const),
 ]);
 
 export function isHeavy(operation: Operation): boolean {

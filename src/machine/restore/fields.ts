@@ -83,6 +83,10 @@ export type LoadedRecord = ReturnType<typeof loadedRecord.read>;
 
 /** Returns the feature level that a node needs to decode these records. */
 export function levelOfRecords(records: readonly LoadedRecord[]): number {
+  const isMigrating = (record: LoadedRecord): boolean =>
+    record.type === "tenant" &&
+    record.fields.some((text, at) => at % 2 === 0 && text === "migration");
+  if (records.some(isMigrating)) return FEATURES.migrations;
   if (records.some(({ type }) => type === "plain")) return FEATURES.plainSetsUnrecorded;
   return records.some(({ type }) => type === "secrets") ? FEATURES.keyedDigests : 0;
 }

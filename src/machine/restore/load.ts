@@ -22,6 +22,7 @@ import { findTenant, writeTenant } from "../access/tenants.ts";
 import { findUser, writeUser } from "../access/users.ts";
 import type { LoadedKey, LoadedRecord } from "./fields.ts";
 import { loadedRecord, TTL_MS_MAX } from "./fields.ts";
+import { afterRestore } from "../migration/state.ts";
 
 /**
  * Returns OK, or the error for the first record that cannot be loaded. The group must own the slots of the keys. The
@@ -43,7 +44,8 @@ export function loadRecords(
       const [find, write] =
         record.type === "user" ? [findUser, writeUser] : [findTenant, writeTenant];
       const fields = Hash.from(record.fields)?.fields;
-      if (fields && find(keyspace, record.name) === null) write(keyspace, record.name, fields);
+      if (fields === undefined || find(keyspace, record.name) !== null) continue;
+      write(keyspace, record.name, record.type === "tenant" ? afterRestore(fields) : fields);
     } else if (record.type === "secrets") {
       adoptSecrets(keyspace.documents, record.secrets);
     } else if (record.type === "options") {

@@ -30,6 +30,13 @@ const UPKEEP: ReadonlySet<Operation["kind"]> = new Set([
   "lock-check",
 ]);
 
+/** A relay forwards no renewal until it knows its side. */
+const UPKEEP_COMMANDS: ReadonlySet<string> = new Set([
+  "lock.cancel",
+  "tenant|side",
+  "tenant|report",
+]);
+
 export function classOf(plan: Plan, session: Context): CommandClass {
   const { kind } = plan;
   // A client may have to resume its session, or queue a transaction, before it can release a lock.
@@ -44,7 +51,7 @@ export function classOf(plan: Plan, session: Context): CommandClass {
     // WATCH and the reads after it may check the owner before a release.
     return session.watched === null ? "work" : "ambiguous";
   }
-  if (session.lastCommand === "lock.cancel") return "upkeep";
+  if (UPKEEP_COMMANDS.has(session.lastCommand)) return "upkeep";
   // A library loads its release script when it first needs it.
   return session.lastCommand.startsWith("script|") ? "ambiguous" : "work";
 }
