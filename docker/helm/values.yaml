@@ -87,6 +87,14 @@ apps: {}
 #    passwordSecret: ""
 #    revision: 1
 #    keepOldPasswords: false
+#    # While the application's locks are in Redis. Set it to null after "paxlock migrate finish".
+#    relay:
+#      # The Redis master, without a login.
+#      url: rediss://redis.shop.svc:6379/0
+#      # Your own Secret in the namespace of Paxlock: ca.crt verifies Redis, and tls.crt and tls.key are a client certificate.
+#      secret: ""
+#      # Change it to read the Secret again.
+#      revision: 1
 
 # The time in which a changed Secret reaches every pod. An old password or CA is kept, and a new CA's certificate withheld, this long.
 secretDelaySeconds: 120

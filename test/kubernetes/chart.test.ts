@@ -218,6 +218,23 @@ suite(
         assert.ok(certificates?.hosts.includes(host.replace(/^paxlock-\d/, "*")), host);
     });
 
+    test("the Job receives an application's relay, and may read its Secret", () => {
+      const url = "rediss://[::1]:6380/2";
+      const resources = render({
+        apps: {
+          a: { relay: { url, secret: "redis" } },
+          b: { relay: { url, secret: null } },
+          c: { relay: null },
+        },
+      });
+      assert.equal(
+        settingsOf(resources).users.map(({ relay }) => relay),
+        [{ url, source: { name: "redis" } }, { url, source: null }, undefined],
+      );
+      const { rules = [] } = find<Role>(resources, "Role", "paxlock-sync");
+      assert.ok(rules.at(-1)?.resourceNames?.includes("redis"));
+    });
+
     test("a certificate from cert-manager or a Secret replaces the chart's CA", () => {
       const readable = find<Role>(render(), "Role", "paxlock-sync").rules?.at(-1)?.resourceNames;
       for (const tls of [{ issuerRef: { name: "ca" } }, { secret: "own" }]) {
@@ -297,6 +314,10 @@ suite(
         [{ apps: { a: { limits: { lock: 1 } } } }, /lock/],
         [{ apps: { a_b: {}, "A-b": {} } }, /A-b and a_b would share the Secret/],
         [{ apps: { Prometheus: {} }, monitoring: { podMonitor: true } }, /would share the Secret/],
+        [{ apps: { a: { relay: { url: "redis://u:p@r" } } } }, /apps.a.relay.url must be/],
+        [{ apps: { a: { relay: { url: "redis://r,redis://s" } } } }, /one Redis master/],
+        [{ apps: { a: { relay: {} } } }, /apps.a.relay.url must be/],
+        [{ apps: { a: { relay: { url: "redis://r", secret: "s" } } } }, /needs a rediss:/],
         [{ podLabels: { app: "other" } }, /podLabels/],
         [{ tls: { secret: "a", issuerRef: { name: "b" } } }, /only one of/],
         [{ tls: { secret: "a", extraHosts: ["b"] } }, /tls.extraHosts has no effect/],

@@ -34,13 +34,24 @@
 
 {{/* Items for the volumes of the same pod. It waits until the Job has created the user and written these keys. */}}
 {{- define "paxlock.sidecarVolumes" -}}
+{{- $secret := required "set sidecar.secret to the application's Secret, such as billing-paxlock" .Values.sidecar.secret -}}
 - name: paxlock-agent
-  secret:
-    secretName: {{ required "set sidecar.secret to the application's Secret, such as billing-paxlock" .Values.sidecar.secret | quote }}
-    items:
-      - { key: agent.conf, path: agent.conf }
-      - { key: password, path: password }
-      - { key: ca.pem, path: ca.pem }
+  projected:
+    sources:
+      - secret:
+          name: {{ quote $secret }}
+          items:
+            - { key: agent.conf, path: agent.conf }
+            - { key: password, path: password }
+            - { key: ca.pem, path: ca.pem }
+      # Only the Secret of an application with a relay can have these keys.
+      - secret:
+          name: {{ quote $secret }}
+          optional: true
+          items:
+            - { key: relay-ca.pem, path: relay-ca.pem }
+            - { key: relay.pem, path: relay.pem }
+            - { key: relay.key, path: relay.key }
 - name: paxlock-agent-state
   emptyDir: {}
 {{- end }}

@@ -8,6 +8,17 @@ revision: {{ include "paxlock.text" (dig "revision" 1 $values) | quote }}
 keepsOldPasswords: {{ $values.keepOldPasswords | default false }}
 {{- end }}
 
+{{/* Takes the application's name and its relay. The schema does not check the URL, because its message would quote a password. */}}
+{{- define "paxlock.relay" -}}
+{{- $value := printf "apps.%s.relay" (first .) }}
+{{- $url := (last .).url | default "" }}
+{{- $secret := (last .).secret }}
+{{- if not (regexMatch `^rediss?://([\w.-]+|\[[0-9a-fA-F:.]+\])(:[0-9]{1,5})?(/[0-9]*)?$` $url) }}{{ fail (printf "%s.url must be redis[s]://host[:port][/database], with one Redis master and no login" $value) }}{{ end }}
+{{- if and $secret (hasPrefix "redis:" $url) }}{{ fail (printf "%s.secret needs a rediss:// URL" $value) }}{{ end -}}
+url: {{ quote $url }}
+source: {{ if $secret }}{ name: {{ quote $secret }} }{{ else }}null{{ end }}
+{{- end }}
+
 {{/* Converts a quantity such as 64Mi. */}}
 {{- define "paxlock.bytes" -}}
 {{- $units := dict "" 1 "k" 1e3 "M" 1e6 "G" 1e9 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 }}
@@ -64,6 +75,9 @@ users: {{- if not (or .Values.apps .Values.monitoring.podMonitor) }} []{{ end }}
   {{- if kindIs "string" $limits.bytes }}{{ $_ := set $limits "bytes" (include "paxlock.bytes" $limits.bytes | int64) }}{{ end }}
   - limits: {{ toJson $limits }}
     {{- include "paxlock.login" (list $app $values $secret) | nindent 4 }}
+    {{- if hasKey $values "relay" }}
+    relay: {{- include "paxlock.relay" (list $app $values.relay) | nindent 6 }}
+    {{- end }}
   {{- end }}
   {{- if .Values.monitoring.podMonitor }}
   - limits: null

@@ -11,6 +11,7 @@
 {{- end }}
 {{- $job := printf "%s-sync-%s" $name $settings.hash }}
 {{- range append $settings.users $settings.admin }}{{ with .source }}{{ $read = append $read .name }}{{ end }}{{ end }}
+{{- range $settings.users }}{{ with dig "relay" "source" nil . }}{{ $read = append $read .name }}{{ end }}{{ end }}
 {{- $pods := list }}
 {{- range until (int (max 3 .Values.replicas)) }}{{ $pods = append $pods (printf "%s-%d" $name (add1 .)) }}{{ end }}
 {{- /* The Job fills these Secrets, and keeps their contents in a Secret that is not rendered. Random values in a template would change each time that it is rendered. */}}

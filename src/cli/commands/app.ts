@@ -1,4 +1,5 @@
 /** Defines `paxlock app`. */
+import { RELAY_OPTIONS } from "./agent.ts";
 import type { Command } from "./definition.ts";
 import { NODE_OPTIONS, GENERATED_DIR_OPTION, WHERE } from "./shared-options.ts";
 
@@ -18,12 +19,14 @@ export const APP_COMMAND = {
   summary: "Creates an application's tenant, user and agent: paxlock app create billing.",
   needsPosix: true,
   does: "creates an application's tenant and user, and the files of its agent.",
-  usage: "paxlock app create NAME [--agent-port port] [--tenant name] [--dir directory]",
+  usage:
+    "paxlock app create NAME [--agent-port port] [--tenant name] [--relay URL] [--dir directory]",
   paragraphs: [
     `The user is called NAME, and so is the tenant unless you give --tenant. A new tenant gets the limits ${APP_LIMITS}, which TENANT SET changes. The user may not run FLUSHDB or FLUSHALL. The directory app-NAME has the password, the application's URL with that login, the agent's configuration and systemd units, and an install script. The agent uses the addresses and the CA that this command uses.`,
-    "If the directory exists, it stays unchanged and a missing user gets its password, so you can repeat the command. Only a directory without a socket unit gets new units and a new install script. An existing user is never changed.",
+    "If the directory exists, it stays unchanged and a missing user gets its password, so you can repeat the command. An existing user is never changed.",
+    "Give --relay if the application's locks are still in Redis. The relay options are written to the agent's configuration, and their files are copied to the directory.",
     WHERE,
-    "Exit codes: 0 success; 1 the user exists with another password or tenant, a file cannot be written, or the server returned an error; 2 invalid option; 69 no node replied or had a majority; 130 interrupted.",
+    "Exit codes: 0 success; 1 the user exists with another password or tenant, the directory exists without the relay, a file cannot be written, or the server returned an error; 2 invalid option; 69 no node replied or had a majority; 130 interrupted.",
   ],
   operands: ["ACTION", "NAME"],
   hasOptionalOperands: true,
@@ -42,6 +45,7 @@ export const APP_COMMAND = {
         "Tenant of the application. Applications that take the same locks exclude each other only in the same tenant.",
       default: "the tenant in an existing directory, otherwise NAME",
     },
+    ...RELAY_OPTIONS,
     ...NODE_OPTIONS,
   ],
 } as const satisfies Command;

@@ -1,5 +1,6 @@
 /** The systemd units of an application's agent, and the script that installs them. */
 import type { Files } from "./directory.ts";
+import { RELAY_FILE_NAMES } from "./relay-files.ts";
 import { awaitService, installChecks, installFiles, SANDBOX } from "./systemd.ts";
 
 export const AGENT_CONF = "agent.conf";
@@ -12,9 +13,14 @@ export function agentUnit(name: string): string {
 }
 
 /** `secrets` names the files that are installed with the configuration. */
-export function agentUnitFiles(name: string, port: number, secrets: readonly string[]): Files {
+export function agentUnitFiles(
+  name: string,
+  port: number,
+  secrets: readonly string[],
+  hasRelay: boolean,
+): Files {
   return {
-    "install.sh": installScript(name, secrets),
+    "install.sh": installScript(name, secrets, hasRelay),
     [`${agentUnit(name)}.service`]: serviceUnit(name),
     [`${agentUnit(name)}.socket`]: socketUnit(name, port),
   };
@@ -73,7 +79,13 @@ WantedBy=multi-user.target
 `;
 }
 
-function installScript(name: string, secrets: readonly string[]): string {
+const INSTALL_RELAY_FILES = `
+# The relay's files are optional. Delete them from this directory once ${AGENT_CONF} no longer names them.
+for file in ${Object.values(RELAY_FILE_NAMES).join(" ")}; do
+  if [ -e $file ]; then install -C -g "$group" -m 640 -t $target $file; else rm -f $target/$file; fi
+done`;
+
+function installScript(name: string, secrets: readonly string[], hasRelay: boolean): string {
   const unit = agentUnit(name);
   return `#!/bin/sh
 # Installs and starts the agent of ${name}. Run it again to install changed files; only a new socket unit restarts the agent.
@@ -86,7 +98,7 @@ addresses=$(paxlock agent --config ${AGENT_CONF} --check-install $target)
 socket=$(echo "$addresses" | sed 's/%/%%/g; s/^/ListenStream=/' |
   sed -e '/^ListenStream=/d' -e '/^\\[Socket]/r /dev/stdin' $unit.socket)
 
-${installFiles("paxlock-agent", AGENT_CONF, secrets)}
+${installFiles("paxlock-agent", AGENT_CONF, secrets)}${hasRelay ? INSTALL_RELAY_FILES : ""}
 running=
 if [ "$socket" != "$(cat $units/$unit.socket 2>/dev/null)" ]; then
   [ ! -e $units/$unit.service ] || running="$unit.socket $unit.service"

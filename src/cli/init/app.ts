@@ -10,6 +10,7 @@ import { CommandFailed, UsageError, warn } from "../output/complain.ts";
 import { APP_AGENT_PORT, APP_COMMAND, APP_LIMITS, SUGGESTED_AGENT_PORT } from "../commands/app.ts";
 import { loadProcessConfiguration, ownNumber, splitOptions } from "../own-options.ts";
 import { AGENT_CONF, IDENTITY_DIRECTIVE } from "./agent-units.ts";
+import { helmRelay, prepareAdvice, requestedRelay, requireRelay } from "./app-relay.ts";
 import {
   APP_NAME,
   appDirectory,
@@ -25,6 +26,7 @@ import {
 } from "./client-files.ts";
 import { ADMIN, CLUSTER_FILE } from "./cluster.ts";
 import { Directory } from "./directory.ts";
+import type { Relay } from "./relay-files.ts";
 import {
   acceptsPassword,
   identityOf,
@@ -52,6 +54,7 @@ export async function app(argv: readonly string[]): Promise<void> {
     max: 65_535,
     otherwise: APP_AGENT_PORT,
   });
+  const relay = requestedRelay(own);
   const configuration = loadProcessConfiguration(options.serve);
   const { endpoints, tls } = targetOf(options, configuration);
   const addresses = endpoints.map(
@@ -62,6 +65,7 @@ export async function app(argv: readonly string[]): Promise<void> {
   const isNew = !directory.has(files);
   const password = isNew ? newPassword() : readPassword(directory, files);
   const tenant = tenantOf(directory, name, own.get("tenant"));
+  if (!isNew && relay !== undefined) requireRelay(directory, name, relay);
 
   const createUser = async (request: Request): Promise<void> => {
     const accepts = await acceptsPassword(request, name, password);
@@ -79,7 +83,7 @@ export async function app(argv: readonly string[]): Promise<void> {
     // The password is stored before the cluster gets it, so that an interrupted command can be repeated.
     if (!directory.has(files)) {
       directory.create(files, {
-        ...appFiles({ name, password, addresses, ca, agentPort }),
+        ...appFiles({ name, password, addresses, ca, agentPort, relay }),
         ...(tenant !== name && { [TENANT_FILE]: `${tenant}\n` }),
       });
     }
@@ -106,8 +110,10 @@ export async function app(argv: readonly string[]): Promise<void> {
   const path = directory.path(files);
   const port = configuredPort(directory, files);
   const hasNewIdentity = recordIdentity(directory, files, cluster, addresses);
+  const nextSteps = relay === undefined ? [] : prepareAdvice(directory, name, tenant, relay);
   if (statefulSet !== undefined) {
-    process.stdout.write(kubernetesAdvice(name, statefulSet, directory.shellPath(files)));
+    const advice = kubernetesAdvice(directory, name, statefulSet, relay);
+    process.stdout.write(`${[advice, ...nextSteps].join("\n")}\n`);
     return;
   }
   const done = isNew
@@ -125,7 +131,7 @@ export async function app(argv: readonly string[]): Promise<void> {
       `The application then connects to ${appUrl(name, "PASSWORD", port)}. The complete URL is in ${directory.path(`${files}/${URL_FILE}`)}.`,
       ...portAdvice(directory, files),
     );
-  process.stdout.write(`${lines.join("\n")}\n`);
+  process.stdout.write(`${[...lines, ...nextSteps].join("\n")}\n`);
   if (own.has("agent-port") && port !== agentPort)
     warn(
       `warning: the agent keeps port ${port}; change it in ${directory.path(`${files}/${AGENT_CONF}`)}`,
@@ -171,13 +177,22 @@ async function statefulSetOf(request: Request): Promise<string | undefined> {
   return findPodAt(status?.nodes[0]?.address ?? "")?.set;
 }
 
-function kubernetesAdvice(name: string, statefulSet: string, path: string): string {
+function kubernetesAdvice(
+  directory: Directory,
+  name: string,
+  statefulSet: string,
+  relay: Relay | undefined,
+): string {
   const prefix = name.toLowerCase().replaceAll("_", "-");
+  const path = directory.shellPath(appDirectory(name));
+  const { commands, options } =
+    relay === undefined
+      ? { commands: "", options: "" }
+      : helmRelay(directory, name, `${prefix}-relay`, relay);
   return `The cluster has the application ${name}, and runs on Kubernetes. Hand the application over to the Helm chart:
   kubectl create secret generic ${prefix}-password --from-file=${path}/password
-  helm upgrade RELEASE docker/helm --reset-then-reuse-values --set apps.${name}.passwordSecret=${prefix}-password
-Its sidecar then uses the Secret ${prefix}-${statefulSet}. The chart can also create an application by itself: see docs/kubernetes.md.
-`;
+${commands}  helm upgrade RELEASE docker/helm --reset-then-reuse-values --set apps.${name}.passwordSecret=${prefix}-password${options}
+Its sidecar then uses the Secret ${prefix}-${statefulSet}. The chart can also create an application by itself: see docs/kubernetes.md.`;
 }
 
 /** Writes the cluster's identity to the agent's configuration, and returns true if that has changed it. */

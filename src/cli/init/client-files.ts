@@ -3,6 +3,7 @@ import { createHash, randomBytes } from "node:crypto";
 import { AGENT_CONF, agentUnitFiles, IDENTITY_DIRECTIVE } from "./agent-units.ts";
 import { addressesOn, type Cluster } from "./cluster.ts";
 import type { Files } from "./directory.ts";
+import { relayLines, type Relay } from "./relay-files.ts";
 
 export const ADMIN_CONF = "paxlock.conf";
 export const SCRAPE_FILE = "scrape.yaml";
@@ -94,6 +95,7 @@ export interface Application {
   /** The trusted CAs, or null for the system's, or without TLS. */
   readonly ca: string | null;
   readonly agentPort: number;
+  readonly relay?: Relay | undefined;
 }
 
 const FOLLOWING = `
@@ -125,7 +127,7 @@ export function agentConfiguration(
     readonly isSidecar: boolean;
   },
 ): string {
-  const { name, addresses, hasCa, agentPort, isSidecar } = application;
+  const { name, addresses, hasCa, agentPort, isSidecar, relay } = application;
   const login = isSidecar
     ? `# The agent logs in to the cluster for the application.
 user ${name}
@@ -145,16 +147,24 @@ port ${agentPort}
 address ${addresses.join(",")}
 ${hasCa ? "tls-ca-cert-file ca.pem\n" : ""}
 ${login}
-${hasTls ? FOLLOWING : ""}`;
+${hasTls ? FOLLOWING : ""}${relay === undefined ? "" : relayLines(relay)}`;
 }
 
-export function appFiles({ name, password, addresses, ca, agentPort }: Application): Files {
+export function appFiles({ name, password, addresses, ca, agentPort, relay }: Application): Files {
   const secrets = { ...passwordFiles(name, password), ...(ca !== null && { "ca.pem": ca }) };
   const hasCa = ca !== null;
   return {
     ...secrets,
+    ...relay?.files,
     [URL_FILE]: `${appUrl(name, password, agentPort)}\n`,
-    [AGENT_CONF]: agentConfiguration({ name, addresses, hasCa, agentPort, isSidecar: false }),
-    ...agentUnitFiles(name, agentPort, Object.keys(secrets)),
+    [AGENT_CONF]: agentConfiguration({
+      name,
+      addresses,
+      hasCa,
+      agentPort,
+      relay,
+      isSidecar: false,
+    }),
+    ...agentUnitFiles(name, agentPort, Object.keys(secrets), relay !== undefined),
   };
 }

@@ -53,4 +53,12 @@ export interface Login {
 export interface User extends Login {
   /** The limits of the application's tenant, or null for the user of Prometheus. */
   readonly limits: Readonly<Record<string, number>> | null;
+  /** Absent unless the application's locks are still to be moved from Redis. */
+  readonly relay?: RelaySettings;
+}
+
+export interface RelaySettings {
+  readonly url: string;
+  /** The operator's Secret with `ca.crt`, with `tls.crt` and `tls.key`, or with all three. */
+  readonly source: SecretName | null;
 }

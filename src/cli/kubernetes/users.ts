@@ -13,12 +13,13 @@ import {
   withIdentity,
 } from "../init/client-files.ts";
 import { checkAgents } from "../init/old-passwords.ts";
+import { RELAY_FILE_NAMES, RELAY_SECRET_KEYS, type Relay } from "../init/relay-files.ts";
 import { identityOf, passwordRules, userField, type Request } from "../init/users.ts";
 import { CommandFailed, UsageError } from "../output/complain.ts";
 import { APP_AGENT_PORT, APP_LIMITS } from "../commands/app.ts";
 import type { Api } from "./api.ts";
 import { Secret } from "./secret.ts";
-import type { Login, SyncSettings, User } from "./settings.ts";
+import type { Login, RelaySettings, SyncSettings, User } from "./settings.ts";
 
 /** A disabled user whose channels name the users from the values, so that a backup has the list. */
 const LIST_USER = "helm:users";
@@ -67,16 +68,24 @@ export async function applyUsers(api: Api, request: Request, settings: Settings)
       await secret.update({ username: name });
       continue;
     }
+    const relay = user.relay && (await readRelay(api, user.relay));
     const text = agentConfiguration({
       name,
       addresses,
       hasCa: true,
       agentPort: APP_AGENT_PORT,
+      relay,
       isSidecar: true,
     });
     const { identity } = await identityOf(request);
-    // A sidecar starts once its Secret has this key.
-    await secret.update({ [AGENT_CONF]: identity === "" ? text : withIdentity(text, identity) });
+    const files = Object.values(RELAY_FILE_NAMES).map(
+      (file) => [file, relay?.files[file] ?? null] as const,
+    );
+    await secret.update({
+      ...Object.fromEntries(files),
+      // A sidecar starts once its Secret has this key.
+      [AGENT_CONF]: identity === "" ? text : withIdentity(text, identity),
+    });
   }
   // The tenant and its keys stay.
   for (const name of managed) if (!names.includes(name)) await request("ACL", "DELUSER", name);
@@ -169,6 +178,18 @@ async function checkTakeover(api: Api, request: Request, user: User): Promise<vo
   throw new UsageError(
     `the user ${name} already exists with another password; name a Secret with that password in its passwordSecret, or delete that user`,
   );
+}
+
+/** Rejects with `CommandFailed` if the operator's Secret lacks a key. */
+async function readRelay(api: Api, { url, source }: RelaySettings): Promise<Relay> {
+  if (source === null) return { url, files: {} };
+  const secret = await Secret.read(api, source);
+  const has = (key: string): boolean => (secret.get(key) ?? "") !== "";
+  const hasPair = has("tls.crt") || has("tls.key");
+  const files = Object.entries(RELAY_SECRET_KEYS)
+    .filter(([, key]) => (key === "ca.crt" ? has(key) || !hasPair : hasPair))
+    .map(([file, key]) => [file, secret.require(key)] as const);
+  return { url, files: Object.fromEntries(files) };
 }
 
 function limitWords(limits: Readonly<Record<string, number>>): string[] {

@@ -96,6 +96,21 @@ suite(
       });
     });
 
+    test("a relay is refused with a login, and for an application that exists without it", async () => {
+      await withApplication(async ({ admin }) => {
+        const create = (name: string, url: string) => admin("app", "create", name, "--relay", url);
+        const withLogin = await create("mail", "redis://mail:hidden@cache");
+        assert.equal([withLogin.code, withLogin.stderr.includes("hidden")], [2, false]);
+        assert.match((await create("shop", "redis://cache")).stderr, "exists without this relay");
+        for (const url of ["redis://cache/2", "redis://cache:6379/2"])
+          assert.match(
+            (await create("mail", url)).stdout,
+            "migrate prepare mail redis://cache:6379/2 ",
+          );
+        assert.match((await create("mail", "redis://cache")).stderr, "exists without this relay");
+      });
+    });
+
     test("a library that sends only the password of the URL reaches the same locks", async () => {
       await withApplication(async ({ agentPort, connect }) => {
         const application = connect();

@@ -78,7 +78,8 @@ async function withGenerated(body: (files: Generated) => Promise<void> | void): 
     assert.match(await files.init("10.0.0.1 10.0.0.2 10.0.0.3 --extra-hosts lb.example"), /^Wrote/);
     const ca = files.read("admin/ca.pem");
     const application = { name: "a", password: "p", addresses: ["old:1"], ca, agentPort: 6379 };
-    new Directory(root).create("app-a", appFiles(application));
+    const relay = { url: "rediss://cache:6379/2", files: { "relay-ca.pem": "of Redis\n" } };
+    new Directory(root).create("app-a", appFiles({ ...application, relay }));
     await body(files);
   });
 }
@@ -283,6 +284,21 @@ suite("cli/init", (test) => {
       assert.is(files.node(4).password, password);
       assert.not.match(files.read("node-4/node.conf"), /[\r\uFEFF]/);
       assert.is(files.read("app-a/ca.pem").match(/^-----BEGIN/gm)?.length, 2);
+    });
+  });
+
+  test("an application keeps its relay when the members and the CA change", async () => {
+    await withGenerated(async (files) => {
+      for (const change of ["--replace 1 db", "--ca add", "--ca switch", "--ca drop", "--restore"])
+        await files.init(change);
+
+      const { address, relay = [] } = files.configuration("app-a/agent.conf").client;
+      assert.match(address, "rediss://db:6379");
+      assert.equal(Object.fromEntries(relay), {
+        relay: "rediss://cache:6379/2",
+        "relay-ca-cert-file": join(files.root, "app-a/relay-ca.pem"),
+      });
+      assert.is(files.read("app-a/relay-ca.pem"), "of Redis\n");
     });
   });
 

@@ -1,5 +1,8 @@
 /** The tenants, users and passwords that the chart's Job applies to a real node. */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import * as assert from "uvu/assert";
+import { newAuthority } from "../../../src/cli/init/certificates.ts";
 import { passwordRule } from "../../../src/cli/init/client-files.ts";
 import { passwordRules, withRequests, type Request } from "../../../src/cli/init/users.ts";
 import { removeSurplus } from "../../../src/cli/kubernetes/members.ts";
@@ -96,6 +99,33 @@ suite("kubernetes/users", (test) => {
       );
     }));
 
+  test("a relay's files follow the operator's Secret, and leave with the relay", () =>
+    withNode(async (request, fake) => {
+      const relay = { url: "rediss://cache:6379", source: { name: "redis" } };
+      const apply = async (user: User, texts: Record<string, string>): Promise<string> => {
+        fake.putSecret("redis", texts);
+        await applyUsers(fake.api, request, settingsOf([user]));
+        const lines = fake.secret("billing", "agent.conf").match(/^relay.*/gm) ?? [];
+        const files = ["relay-ca.pem", "relay.pem", "relay.key"].map((key) =>
+          fake.secret("billing", key),
+        );
+        return [...lines, files.join("|")].join("; ");
+      };
+      const relayed = { ...BILLING, relay };
+      assert.match(await apply(relayed, {}).catch(String), "the Secret redis has no ca.crt");
+      assert.match(await apply(relayed, { "tls.crt": "b" }).catch(String), "has no tls.key");
+      assert.is(fake.secret("billing", "agent.conf"), "", "no sidecar starts without the relay");
+      assert.is(
+        await apply(relayed, { "tls.crt": "b", "tls.key": "c" }),
+        "relay rediss://cache:6379; relay-cert-file relay.pem; relay-key-file relay.key; |b|c",
+      );
+      assert.is(
+        await apply(relayed, { "ca.crt": "a" }),
+        "relay rediss://cache:6379; relay-ca-cert-file relay-ca.pem; a||",
+      );
+      assert.is(await apply(BILLING, {}), "||");
+    }));
+
   test("the cluster knows its managed users after the Secrets are lost", () =>
     withNode(async (request, fake) => {
       const prometheus = { ...loginOf("prometheus"), limits: null };
@@ -167,6 +197,12 @@ suite("kubernetes/users", (test) => {
         const { stdout } = await runPaxlock(["app", "create", "billing", ...login], { cwd });
         assert.match(stdout, /apps\.billing\.passwordSecret=billing-password[^]*billing-locks/);
         assert.not.match(stdout, "scp");
+        writeFileSync(join(cwd, "redis.pem"), (await newAuthority()).certificate);
+        const relay = ["--relay", "rediss://cache", "--relay-ca-cert-file", "redis.pem"];
+        assert.match(
+          (await runPaxlock(["app", "create", "mail", ...relay, ...login], { cwd })).stdout,
+          /generic mail-relay --from-file=ca.crt=app-mail\/relay-ca.pem\n.*relay\.url=rediss:\/\/cache:6379 --set apps\.mail\.relay\.secret=mail-relay\n[^]*migrate prepare mail/,
+        );
         assert.is(await removeSurplus(request, "locks", 1), null);
         assert.is(await removeSurplus(request, "other", 0), null);
       }),
