@@ -14,7 +14,7 @@ export interface RedisServer {
   /** Opens a connection, which is closed automatically with the server. */
   client(): Promise<RespClient>;
   /** Stops the server, runs `body`, and starts another process with the same port and directory. */
-  whileStopped(body: () => Promise<void>): Promise<void>;
+  whileStopped(body: () => Promise<void>, signal?: NodeJS.Signals): Promise<void>;
 }
 
 export interface RedisOptions {
@@ -49,8 +49,8 @@ export async function withRedisServer<T>(
           clients.push(client);
           return client;
         },
-        whileStopped: async (during) => {
-          await server.end("SIGTERM");
+        whileStopped: async (during, signal = "SIGTERM") => {
+          await server.end(signal);
           await during();
           ({ server } = await start(program, directory, args, port));
         },
