@@ -6,10 +6,9 @@ import { itemsOf, textOf, type Redis } from "../import/redis.ts";
 import { keyText } from "../import/report.ts";
 import { copyOf, readKeys, scanKeys, timeMs, type SourceKey } from "../import/source-keys.ts";
 import { CommandFailed } from "../output/complain.ts";
+import { batches } from "./batches.ts";
 import type { Source } from "./source.ts";
 import { Subscription } from "./subscription.ts";
-
-const BATCH = { items: 1_000, texts: 20_000, bytes: 512 * 1024 };
 
 /** Gives each key a TTL of at least ARGV[1]. Redis 6.2 has no PEXPIRE GT. */
 const PROLONG_SCRIPT = `
@@ -33,29 +32,6 @@ for _, key in ipairs(KEYS) do
   end
   if ttl ~= '' then redis.call('pexpire', key, ttl) end
 end`;
-
-/** Divides the items into requests of a moderate size. */
-export function batches(items: readonly (readonly string[])[]): (readonly string[])[][] {
-  const all: (readonly string[])[][] = [];
-  let [texts, bytes] = [0, 0];
-  for (const item of items) {
-    const size = item.reduce((sum, { length }) => sum + length, 0);
-    [texts, bytes] = [texts + item.length, bytes + size];
-    const last = all.at(-1);
-    if (
-      last !== undefined &&
-      last.length < BATCH.items &&
-      texts <= BATCH.texts &&
-      bytes <= BATCH.bytes
-    ) {
-      last.push(item);
-    } else {
-      all.push([item]);
-      [texts, bytes] = [item.length, size];
-    }
-  }
-  return all;
-}
 
 export async function writeKeys(redis: Redis, records: readonly KeyRecord[]): Promise<void> {
   const write = async (batch: (readonly string[])[]): Promise<unknown> =>

@@ -14,7 +14,7 @@ import { repeat, timeSinceProgress } from "../connection/retry.ts";
 import { itemsOf, textOf } from "../import/redis.ts";
 import { CommandFailed } from "../output/complain.ts";
 import { parseUsers, type AclUser } from "./acl.ts";
-import { batches } from "./records.ts";
+import { batches } from "./batches.ts";
 
 /** The cluster ends the claim of a command that has taken no step for this long. */
 const CLAIM_MS: Millis = 60_000;

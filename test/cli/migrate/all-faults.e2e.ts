@@ -7,7 +7,8 @@ suite(
   "cli/migrate/all-faults",
   (test) => {
     for (const fault of FAULTS)
-      test(`${fault} at any step: no lock is lost or held twice`, async () => interruptMoves(fault));
+      test(`${fault} at any step: no lock is lost or held twice`, async () =>
+        interruptMoves(fault));
   },
   { timeoutMs: 900_000, needs: ["redis-server"] },
 );

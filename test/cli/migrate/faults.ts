@@ -31,7 +31,9 @@ export type Action = "move" | "back";
 
 function stepOf([name = "", first = "", second = "", ...rest]: readonly string[]): string | null {
   if (name === "TENANT" && first === "MIGRATE")
-    return rest[0] === "SET" ? `${rest[2]}${rest[3] === "" ? " without an owner" : ""}` : (rest[0] ?? null);
+    return rest[0] === "SET"
+      ? `${rest[2]}${rest[3] === "" ? " without an owner" : ""}`
+      : (rest[0] ?? null);
   if (name === "ACL" && /USER$/.test(first) && !second.includes("-command-"))
     return `${first} ${second.startsWith("paxlock-") ? "relay" : "other"}`;
   if (name === "EVAL") return first.includes("'del'") ? "write" : "prolong";
@@ -55,7 +57,10 @@ class Workers {
   /** Waits until every worker has had a lock again. */
   async progress(): Promise<void> {
     const before = [...this.#grants];
-    await until("grants", () => this.#grants.every((count, at) => count > (before[at] ?? 0)) || null);
+    await until(
+      "grants",
+      () => this.#grants.every((count, at) => count > (before[at] ?? 0)) || null,
+    );
   }
 
   async stop(): Promise<void> {
@@ -64,19 +69,22 @@ class Workers {
   }
 
   async #work(port: number, index: number): Promise<void> {
-    const release = "return redis.call('get', KEYS[1]) == ARGV[1] and redis.call('del', KEYS[1]) or 0";
+    const release =
+      "return redis.call('get', KEYS[1]) == ARGV[1] and redis.call('del', KEYS[1]) or 0";
     const [key, owner] = ["lock:contended", `worker-${index}`];
     while (!this.#isStopped) {
       const client = await RespClient.connect({ port }).catch(() => null);
       try {
         if ((await client?.call(...LOGIN)) !== "OK" || client === null) throw new Error("no login");
-        if (typeof (await client.call("EVAL", release, 1, key, owner)) !== "number") throw new Error("no release");
+        if (typeof (await client.call("EVAL", release, 1, key, owner)) !== "number")
+          throw new Error("no release");
         while (!(this.#isStopped as boolean)) {
           const reply = await client.call("SET", key, owner, "NX", "PX", 600_000);
           if (reply === null) await sleep(5 + 20 * Math.random());
           else if (reply !== "OK") break;
           else {
-            if (this.#holders.has(key)) this.violations.push(`${owner} and ${this.#holders.get(key)} hold the lock`);
+            if (this.#holders.has(key))
+              this.violations.push(`${owner} and ${this.#holders.get(key)} hold the lock`);
             this.#holders.set(key, owner);
             this.#grants[index] = (this.#grants[index] ?? 0) + 1;
             await sleep(10);
@@ -135,7 +143,11 @@ class Trial {
       } else if (fault === "node killed") {
         const leader = await cluster.leader();
         await cluster.node(leader).kill();
-        recover = async () => cluster.node(leader).restart().then(async () => cluster.untilWell());
+        recover = async () =>
+          cluster
+            .node(leader)
+            .restart()
+            .then(async () => cluster.untilWell());
       } else await server.whileStopped(async () => undefined, "SIGKILL");
     };
     const proxies = new Proxies(async (args) => {
@@ -145,9 +157,13 @@ class Trial {
       if (step === at) await (injected ??= inject());
     });
     const url = `redis://127.0.0.1:${await proxies.open(server.port)}/${DB}`;
-    const nodes = await Promise.all(cluster.ids.map(async (id) => `127.0.0.1:${await proxies.open(cluster.clientPort(id))}`));
+    const nodes = await Promise.all(
+      cluster.ids.map(async (id) => `127.0.0.1:${await proxies.open(cluster.clientPort(id))}`),
+    );
     const pause = fault === null ? "20s" : "3s";
-    const command = new ManagedProcess(paxlockCommand(["migrate", ...actionArgs(action, url, pause), "--address", nodes.join()]));
+    const command = new ManagedProcess(
+      paxlockCommand(["migrate", ...actionArgs(action, url, pause), "--address", nodes.join()]),
+    );
     try {
       const { code } = await command.waitForExit(120_000);
       await injected;
@@ -196,7 +212,9 @@ class Proxies {
       this.#closers.push(() => [client.destroy(), upstream.destroy()]);
       upstream.on("error", () => client.destroy()).pipe(client);
       client.on("error", () => undefined);
-      void this.#forward(client, upstream).catch(() => undefined).finally(() => upstream.end());
+      void this.#forward(client, upstream)
+        .catch(() => undefined)
+        .finally(() => upstream.end());
     });
     await once(server.listen(0, "127.0.0.1"), "listening");
     this.#closers.push(() => server.close());
@@ -221,7 +239,10 @@ class Proxies {
 }
 
 /** `isChosen` selects among the steps that an undisturbed move takes. */
-export async function interruptMoves(fault: Fault, isChosen = (_step: string): boolean => true): Promise<void> {
+export async function interruptMoves(
+  fault: Fault,
+  isChosen = (_step: string): boolean => true,
+): Promise<void> {
   const redis = { args: ["--appendonly", "yes", "--appendfsync", "always"] };
   await withSetup({ nodes: fault === "node killed" ? 3 : 1, redis }, async (setup) => {
     expectExit(await setup.act("prepare", "--match", "lock:*"), 0);
@@ -230,7 +251,9 @@ export async function interruptMoves(fault: Fault, isChosen = (_step: string): b
       const forward = (await trial.run("move")).filter(isChosen);
       const backward = (await trial.run("back")).filter(isChosen);
       assert.ok(forward.includes("LOAD") && backward.includes("write"));
-      console.log(`summary: ${fault}: move at ${forward.join(", ")}; back at ${backward.join(", ")}`);
+      console.log(
+        `summary: ${fault}: move at ${forward.join(", ")}; back at ${backward.join(", ")}`,
+      );
       for (let index = 0; index < Math.max(forward.length, backward.length); index += 1) {
         await trial.run("move", index < forward.length ? fault : null, forward[index]);
         await trial.run("back", index < backward.length ? fault : null, backward[index]);

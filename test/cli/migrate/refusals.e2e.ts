@@ -14,7 +14,11 @@ suite(
       withSetup({}, async ({ server, redis, url, connect, run, act }) => {
         expectExit(await act("move"), 1, "first run paxlock migrate prepare");
         expectExit(await act("prepare", "--match", "a:*:lock"), 2, "neither a prefix");
-        expectExit(await run("prepare", "billing", `${url},${url}`, "--match", "a*"), 2, "several Redlock servers");
+        expectExit(
+          await run("prepare", "billing", `${url},${url}`, "--match", "a*"),
+          2,
+          "several Redlock servers",
+        );
         expectExit(await run("prepare", "billing", url, "--match", "lock:*"), 1, "add --yes");
         expectExit(await act("prepare", "--match", "lock:*"), 0);
         await withRedisServer({}, async ({ port }) => {
@@ -29,49 +33,108 @@ suite(
         await redis.call("ACL", "SETUSER", "odd", "~*:cache");
         await redis.call("XADD", "lock:stream", "*", "a", 1);
         const busy = setInterval(() => {
-          void Promise.all([direct.call("SET", "lock:a", 1, "NX"), app.call("SET", "lock:b", 1, "NX")]);
+          void Promise.all([
+            direct.call("SET", "lock:a", 1, "NX"),
+            app.call("SET", "lock:b", 1, "NX"),
+          ]);
         }, 20);
-        const refused = await run("move", "billing", url, "--yes", "--watch", "1500ms").finally(() => clearInterval(busy));
-        expectExit(refused, 1, 'name nightly) uses "lock:a" without the relay', 'denied the relay "mutex:1"', '"~*:cache"', "the type stream");
+        const refused = await run("move", "billing", url, "--yes", "--watch", "1500ms").finally(
+          () => clearInterval(busy),
+        );
+        expectExit(
+          refused,
+          1,
+          'name nightly) uses "lock:a" without the relay',
+          'denied the relay "mutex:1"',
+          '"~*:cache"',
+          "the type stream",
+        );
         assert.not.match(refused.stderr, "lock:b");
 
-        await redis.pipeline([["DEL", "lock:stream"], ["ACL", "DELUSER", "odd"]]);
+        await redis.pipeline([
+          ["DEL", "lock:stream"],
+          ["ACL", "DELUSER", "odd"],
+        ]);
         expectExit(await act("prepare", "--match", "lock:*, mutex:*"), 0);
         assert.is(await app.call("SET", "mutex:1", 1), "OK");
         const before = await redis.call("ACL", "LIST");
         expectExit(await act("move", "--dry-run"), 0, 'Deny the user "default"', "about 2 keys");
         assert.equal(await redis.call("ACL", "LIST"), before);
-        expectExit(await run("status", "billing"), 0, "The locks are in Redis.", "Fenced users: none");
+        expectExit(
+          await run("status", "billing"),
+          0,
+          "The locks are in Redis.",
+          "Fenced users: none",
+        );
       }));
 
     test("the fence covers replicas, survives restarts, and is undone without lifting another tenant's", () =>
       withSetup({}, async ({ server, redis, url, admin, run, act }) =>
-        withRedisServer({ hasFile: true, args: ["--replicaof", "127.0.0.1", String(server.port)] }, async (replica) => {
-          await redis.pipeline([
-            ["CONFIG", "SET", "repl-diskless-sync-delay", 0],
-            ["ACL", "SETUSER", "web", "on", "nopass", "+@all", "~lo*", "%R~*", "~web:*:cache"],
-          ]);
-          await until("the replica", async () => (await redis.call("WAIT", 1, 100)) === 1 || null);
-          const verdicts = async (each: typeof server, user: string, ...keys: string[]) =>
-            (await (await each.client()).pipeline(keys.map((key) => ["ACL", "DRYRUN", user, "SET", key, 1]))).map((reply) => reply === "OK");
-          const web = await redis.call("ACL", "GETUSER", "web");
-          expectExit(await act("prepare", "--match", "lock:*"), 0);
-          expectExit(await act("move"), 0);
-          await replica.whileStopped(async () => undefined);
-          for (const each of [server, replica])
-            assert.equal(await verdicts(each, "default", "lock:1", "{lock:1}:timeout", "log", "job"), [false, false, true, true]);
-          assert.equal(await verdicts(server, "web", "lock:1", "log", "web:1:cache", "job"), [false, true, true, false]);
+        withRedisServer(
+          { hasFile: true, args: ["--replicaof", "127.0.0.1", String(server.port)] },
+          async (replica) => {
+            await redis.pipeline([
+              ["CONFIG", "SET", "repl-diskless-sync-delay", 0],
+              ["ACL", "SETUSER", "web", "on", "nopass", "+@all", "~lo*", "%R~*", "~web:*:cache"],
+            ]);
+            await until(
+              "the replica",
+              async () => (await redis.call("WAIT", 1, 100)) === 1 || null,
+            );
+            const verdicts = async (each: typeof server, user: string, ...keys: string[]) =>
+              (
+                await (
+                  await each.client()
+                ).pipeline(keys.map((key) => ["ACL", "DRYRUN", user, "SET", key, 1]))
+              ).map((reply) => reply === "OK");
+            const web = await redis.call("ACL", "GETUSER", "web");
+            expectExit(await act("prepare", "--match", "lock:*"), 0);
+            expectExit(await act("move"), 0);
+            await replica.whileStopped(async () => undefined);
+            for (const each of [server, replica])
+              assert.equal(
+                await verdicts(each, "default", "lock:1", "{lock:1}:timeout", "log", "job"),
+                [false, false, true, true],
+              );
+            assert.equal(await verdicts(server, "web", "lock:1", "log", "web:1:cache", "job"), [
+              false,
+              true,
+              true,
+              false,
+            ]);
 
-          await until("the replica", async () => (await redis.call("WAIT", 1, 100)) === 1 || null);
-          await taken(admin, "TENANT", "SET", "cron");
-          await taken(admin, "ACL", "SETUSER", "cron", "on", ">s3cret", "~*", "+@all", "tenant=cron");
-          expectExit(await run("prepare", "cron", url, "--yes", "--match", "job"), 0);
-          expectExit(await run("move", "cron", url, "--yes", "--watch", "0", "--max-pause", "20s"), 0);
-          expectExit(await act("back"), 0);
-          for (const each of [server, replica])
-            assert.equal(await verdicts(each, "default", "lock:1", "log", "job", "jobs"), [true, true, false, true]);
-          assert.equal(await redis.call("ACL", "GETUSER", "web"), web);
-        }),
+            await until(
+              "the replica",
+              async () => (await redis.call("WAIT", 1, 100)) === 1 || null,
+            );
+            await taken(admin, "TENANT", "SET", "cron");
+            await taken(
+              admin,
+              "ACL",
+              "SETUSER",
+              "cron",
+              "on",
+              ">s3cret",
+              "~*",
+              "+@all",
+              "tenant=cron",
+            );
+            expectExit(await run("prepare", "cron", url, "--yes", "--match", "job"), 0);
+            expectExit(
+              await run("move", "cron", url, "--yes", "--watch", "0", "--max-pause", "20s"),
+              0,
+            );
+            expectExit(await act("back"), 0);
+            for (const each of [server, replica])
+              assert.equal(await verdicts(each, "default", "lock:1", "log", "job", "jobs"), [
+                true,
+                true,
+                false,
+                true,
+              ]);
+            assert.equal(await redis.call("ACL", "GETUSER", "web"), web);
+          },
+        ),
       ));
 
     test("a managed Redis gets the rules printed and tested", () =>
@@ -82,14 +145,25 @@ suite(
           run(...actionArgs(action, `redis://mover:pw@127.0.0.1:${server.port}/${DB}`), ...args);
         const first = await act("prepare", "--managed", "--match", "lock:*");
         expectExit(first, 1, "create these users");
-        await taken(redis, "ACL", "SETUSER", ...(/^ {2}(paxlock-.*)/m.exec(first.stdout)?.[1]?.split(" ") ?? []));
+        await taken(
+          redis,
+          "ACL",
+          "SETUSER",
+          ...(/^ {2}(paxlock-.*)/m.exec(first.stdout)?.[1]?.split(" ") ?? []),
+        );
         expectExit(await act("prepare"), 0);
         const app = await connect();
         assert.is(await app.call("SET", "lock:a", "me", "NX"), "OK");
 
         const unfenced = await act("move");
         expectExit(unfenced, 1, 'the user "default"');
-        await taken(redis, "ACL", "SETUSER", "default", ...(/^ {2}(resetkeys.*)/m.exec(unfenced.stderr)?.[1]?.split(" ") ?? []));
+        await taken(
+          redis,
+          "ACL",
+          "SETUSER",
+          "default",
+          ...(/^ {2}(resetkeys.*)/m.exec(unfenced.stderr)?.[1]?.split(" ") ?? []),
+        );
         for (const action of ["move", "back", "move"]) {
           expectExit(await act(action), 0, "Moved 1 key");
           assert.is(await app.call("GET", "lock:a"), "me");

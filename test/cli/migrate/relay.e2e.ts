@@ -46,12 +46,22 @@ suite(
         await redis.call("ACL", "LOG", "RESET");
         const [resp2, resp3] = [await connect(), await connect(1, false)];
         await resp2.send(encodeCommand(["SUBSCRIBE", "a", "b"]));
-        assert.equal([await resp2.reply(), await resp2.reply()], [["subscribe", "a", 1], ["subscribe", "b", 2]]);
+        assert.equal(
+          [await resp2.reply(), await resp2.reply()],
+          [
+            ["subscribe", "a", 1],
+            ["subscribe", "b", 2],
+          ],
+        );
         await resp3.hello3("AUTH", "billing", "s3cret");
         await resp3.send(encodeCommand(["PSUBSCRIBE", "a*"]));
         await resp3.push();
 
-        for (const [action, side] of [["move", "Paxlock"], ["back", "Redis"], ["move", "Paxlock"]] as const) {
+        for (const [action, side] of [
+          ["move", "Paxlock"],
+          ["back", "Redis"],
+          ["move", "Paxlock"],
+        ] as const) {
           const popped = blocked.call("BLPOP", "lock:signal", 0);
           expectExit(await act(action), 0, `Moved 7 keys to ${side}.`, "Paused 2 agents.");
           assert.equal(await other.pipeline(READS), values);
@@ -61,17 +71,31 @@ suite(
             ["PTTL", "lock:counter"],
           ]);
           const [fieldTtl, modeTtl] = fieldTtls as number[];
-          for (const each of [ttl, fieldTtl]) assert.ok(Number(each) > 400_000 && Number(each) < 605_000, String(each));
+          for (const each of [ttl, fieldTtl])
+            assert.ok(Number(each) > 400_000 && Number(each) < 605_000, String(each));
           assert.equal([modeTtl, counterTtl], [-1, -1]);
-          assert.equal(await app.pipeline([["EVALSHA", sha, 1, "lock:string"], ["CLIENT", "GETNAME"]]), ["me", "worker"]);
-          await app.pipeline([["PUBLISH", "a", action], ["RPUSH", "lock:signal", action]]);
+          assert.equal(
+            await app.pipeline([
+              ["EVALSHA", sha, 1, "lock:string"],
+              ["CLIENT", "GETNAME"],
+            ]),
+            ["me", "worker"],
+          );
+          await app.pipeline([
+            ["PUBLISH", "a", action],
+            ["RPUSH", "lock:signal", action],
+          ]);
           assert.equal(await resp2.reply(), ["message", "a", action]);
           assert.equal(await resp3.push(), ["pmessage", "a*", "a", action]);
           assert.equal(await popped, ["lock:signal", action]);
           assert.is(await blocked.call("BLPOP", "lock:signal", 0.05), null);
           // The fence stands exactly while the locks are in Paxlock.
-          assert.match(textOf(await redis.call("PERSIST", "lock:none")), side === "Redis" ? /^0$/ : /^NOPERM/);
-          for (const key of ["cache:1", "l", "lock", "lockx", "redisson_map"]) assert.is(await redis.call("SET", key, 1), "OK");
+          assert.match(
+            textOf(await redis.call("PERSIST", "lock:none")),
+            side === "Redis" ? /^0$/ : /^NOPERM/,
+          );
+          for (const key of ["cache:1", "l", "lock", "lockx", "redisson_map"])
+            assert.is(await redis.call("SET", key, 1), "OK");
         }
 
         await app.call("LOCK.ACQUIRE", "lock:native", "me", 60_000);
@@ -81,7 +105,10 @@ suite(
         expectExit(await act("finish"), 0, "Deleted 7 keys");
         expectExit(await act("finish"), 0, "is finished");
         expectExit(await act("back"), 1, "cannot move back");
-        assert.equal([await redis.call("ACL", "USERS"), await redis.call("DBSIZE")], [["default"], 5]);
+        assert.equal(
+          [await redis.call("ACL", "USERS"), await redis.call("DBSIZE")],
+          [["default"], 5],
+        );
         assert.equal(await (await connect()).pipeline(READS), values);
         assert.equal(await app.pipeline(READS), values);
       }));
@@ -94,12 +121,20 @@ suite(
           await watching.call("WATCH", "lock:a");
           await queuing.pipeline([["MULTI"], ["SET", "lock:a", 1]]);
           await caching.hello3();
-          await caching.pipeline([["CLIENT", "TRACKING", "ON"], ["GET", "lock:a"]]);
+          await caching.pipeline([
+            ["CLIENT", "TRACKING", "ON"],
+            ["GET", "lock:a"],
+          ]);
           expectExit(await act(action), 0);
           await Promise.all([watching.untilClosed(), queuing.untilClosed()]);
           assert.equal(await caching.push(), ["invalidate", null]);
           assert.is(await caching.call("GET", "lock:a"), null);
-          await (await connect()).pipeline([["SET", "lock:a", 1], ["DEL", "lock:a"]]);
+          await (
+            await connect()
+          ).pipeline([
+            ["SET", "lock:a", 1],
+            ["DEL", "lock:a"],
+          ]);
           assert.equal(await caching.push(), ["invalidate", ["lock:a"]]);
           caching.close();
         }
@@ -116,11 +151,17 @@ suite(
         }
         assert.match(textOf(await (await connect()).call("SELECT", 1)), "only database 0");
         const reset = await connect();
-        assert.equal((await reset.pipeline([["GET", "lock:a"], ["RESET"], ["SET", "lock:a", 1]])).map(textOf).slice(0, 2), ["null", "RESET"]);
+        assert.equal(
+          (await reset.pipeline([["GET", "lock:a"], ["RESET"], ["SET", "lock:a", 1]]))
+            .map(textOf)
+            .slice(0, 2),
+          ["null", "RESET"],
+        );
         assert.not.match(textOf(await redis.call("INFO", "keyspace")), "db");
 
         const [leaving, last] = [await connect(), await connect()];
-        const relayed = async (pattern: RegExp) => pattern.test(textOf(await redis.call("CLIENT", "LIST")));
+        const relayed = async (pattern: RegExp) =>
+          pattern.test(textOf(await redis.call("CLIENT", "LIST")));
         await leaving.send(encodeCommand(["BLPOP", "lock:signal", 0]));
         await until("the pop", async () => (await relayed(/cmd=blpop/)) || null);
         leaving.close();

@@ -5,7 +5,11 @@ import { withAgents, type AgentOptions, type AgentProcess } from "../../support/
 import { taken } from "../../support/moves.ts";
 import { withPaxlockCluster, type PaxlockCluster } from "../../support/paxlock-cluster.ts";
 import { runPaxlock, type PaxlockResult } from "../../support/paxlock-process.ts";
-import { withRedisServer, type RedisOptions, type RedisServer } from "../../support/redis-server.ts";
+import {
+  withRedisServer,
+  type RedisOptions,
+  type RedisServer,
+} from "../../support/redis-server.ts";
 import { RespClient } from "../../support/resp-client.ts";
 
 export const DB = 2;
@@ -30,7 +34,14 @@ export interface Setup {
 
 export function actionArgs(action: string, url: string, pause = "20s"): string[] {
   const pauses = action === "move" || action === "back" ? ["--max-pause", pause] : [];
-  return [action, "billing", url, "--yes", ...pauses, ...(action === "move" ? ["--watch", "0"] : [])];
+  return [
+    action,
+    "billing",
+    url,
+    "--yes",
+    ...pauses,
+    ...(action === "move" ? ["--watch", "0"] : []),
+  ];
 }
 
 export async function withSetup(
@@ -52,12 +63,16 @@ export async function withSetup(
       const clients: RespClient[] = [];
       await withAgents([agentOptions, agentOptions], async (agents) => {
         const connect = async (agent = 0, login = true) => {
-          const client = await RespClient.connect({ port: agents[agent]?.port ?? 0, timeoutMs: 60_000 });
+          const client = await RespClient.connect({
+            port: agents[agent]?.port ?? 0,
+            timeoutMs: 60_000,
+          });
           clients.push(client);
           if (login) assert.is(await client.call(...LOGIN), "OK");
           return client;
         };
-        const act = async (action: string, ...args: readonly string[]) => run(...actionArgs(action, url), ...args);
+        const act = async (action: string, ...args: readonly string[]) =>
+          run(...actionArgs(action, url), ...args);
         await body({ server, redis, url, cluster, admin, agents, agentOptions, connect, run, act });
       }).finally(() => clients.forEach((client) => client.close()));
     }),

@@ -1,6 +1,4 @@
 /** The relay: passes an application's connections to Redis or to the agent during a migration. See `README.md`. */
-import type { Agent } from "../../../agent/agent.ts";
-import type { Login } from "../../../agent/frames.ts";
 import type { Pipe, PipeEvents } from "../../../agent/ports.ts";
 import {
   dialNode,
@@ -9,20 +7,11 @@ import {
   socketProblem,
 } from "../../../client/connector/sockets.ts";
 import { tlsFailure } from "../../connection/tls-failure.ts";
-import type { RelayTarget } from "../relay-target.ts";
 import { RelayedConnection, type RelayPorts } from "./relayed-connection.ts";
 import { Scripts } from "./scripts.ts";
 import { SideWatch, type Side } from "./side-watch.ts";
+import type { Surroundings } from "./surroundings.ts";
 import { Upstream, type Receiver } from "./upstream.ts";
-
-export interface Surroundings {
-  readonly agent: Pick<Agent, "accept">;
-  redis(): RelayTarget;
-  /** The agent's login for connections that do not log in themselves. */
-  login(): Login | null;
-  /** The relay has closed a connection that the application was still using. */
-  closed(reason: string): void;
-}
 
 export class Relay implements RelayPorts {
   readonly scripts = new Scripts();

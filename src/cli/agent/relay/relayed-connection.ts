@@ -2,7 +2,6 @@
 import type { Pipe, PipeEvents } from "../../../agent/ports.ts";
 import type { Millis } from "../../../base/ids.ts";
 import { RequestDecoder } from "../../../resp/decoder.ts";
-import type { Surroundings } from "./relay.ts";
 import { Servers, type ServerPorts } from "./servers.ts";
 import type { Scripts } from "./scripts.ts";
 import { Session } from "./session.ts";
@@ -14,6 +13,7 @@ import {
   type Side,
   type SideWatch,
 } from "./side-watch.ts";
+import type { Surroundings } from "./surroundings.ts";
 import { RelayFailure, type Command, type Upstream } from "./upstream.ts";
 
 /** How long an open transaction may continue into a pause. */

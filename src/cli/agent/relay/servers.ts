@@ -1,8 +1,8 @@
 /** Opens and keeps the server connections of one relayed connection. It has several only during a pause. */
 import { relayUser } from "../../../base/migration.ts";
-import type { Surroundings } from "./relay.ts";
 import type { Session } from "./session.ts";
 import { isSameStep, type Side, type SideWatch } from "./side-watch.ts";
+import type { Surroundings } from "./surroundings.ts";
 import { accepted, RelayFailure, type Command, type Receiver, type Upstream } from "./upstream.ts";
 
 /** The key of Paxlock. That of Redis is the prefix of its user. */
