@@ -1,11 +1,11 @@
-/** Builds the commands that create a tenant for the locks of each database, and import them. */
+/** Builds the commands that create a tenant for the locks of each database, and move them. */
 import { groupBy } from "../../base/collections/group-by.ts";
 import { APP_LIMITS, SUGGESTED_AGENT_PORT } from "../commands/app.ts";
 import { patternOption } from "../import/report.ts";
 import { shellWord } from "../init/directory.ts";
 import type { LockPattern } from "./lock-patterns.ts";
 
-/** How `paxlock import` reaches the assessed server. It contains no password. */
+/** How `paxlock migrate` and `paxlock import` reach the assessed server. It contains no password. */
 export interface Source {
   /** Without a database. */
   readonly url: string;
@@ -25,6 +25,8 @@ export interface ImportReport {
   readonly match: readonly string[];
   readonly unsure: readonly string[];
   readonly command: string;
+  /** The arguments that `paxlock app create` gets in addition, and the next command. Null if a pattern has no prefix. */
+  readonly migration: { readonly relay: string; readonly command: string } | null;
 }
 
 /** A tenant's limits are this many times the estimated need, for busier hours and for growth. */
@@ -56,8 +58,31 @@ export function importsOf(
       ...(hasOtherData || databases.length > 1 ? ["--block-other-data"] : []),
       "--dry-run",
     ];
-    return { db, tenant, match, unsure, command: words.map(shellWord).join(" ") };
+    const migration = migrationOf(source, { db, tenant, match });
+    return { db, tenant, match, unsure, command: words.map(shellWord).join(" "), migration };
   });
+}
+
+/** The fence needs prefixes, so each pattern ends at its first wildcard, or at a character that an ACL cannot store. */
+function migrationOf(
+  { url, options }: Source,
+  { db, tenant, match }: Pick<ImportReport, "db" | "tenant" | "match">,
+): ImportReport["migration"] {
+  const prefixes = match.map((pattern) =>
+    pattern.replace(/^((?:[^\\*?"']|\\[^ "'])*).*$/s, (all, head: string) =>
+      all === head ? all : `${head.replace(/(?<!\\)\{(?![^{]*\})/g, "\\{")}*`,
+    ),
+  );
+  if (prefixes.length === 0 || prefixes.includes("*")) return null;
+  const files = options.flatMap((name, at) =>
+    /^--source-(?!password)/.test(name)
+      ? [name.replace("source", "relay"), options[at + 1] ?? ""]
+      : [],
+  );
+  const relay = ["--relay", `${url.replace(/\/\/.*@/, "//")}/${db}`, ...files];
+  const words = ["paxlock", "migrate", "prepare", tenant, `${url}/${db}`, ...options];
+  const command = [...words, "--match", [...new Set(prefixes)].join()];
+  return { relay: relay.map(shellWord).join(" "), command: command.map(shellWord).join(" ") };
 }
 
 /** Keys that are left to expire accumulate for a whole lease, which may be far longer than the log. */

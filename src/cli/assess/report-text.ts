@@ -171,11 +171,23 @@ function nextSteps({ tenant, imports, patterns }: Report): string[] {
     patterns.some(({ pattern }) => pattern === null || pattern === "") &&
       "Some locks have no pattern above. Add them to --match.",
   ];
+  const migrations = imports.flatMap(({ migration }) => migration ?? []);
+  const relays = migrations.length === imports.length ? [...migrations] : [];
+  const isRelayed = relays.length > 0;
+  const withRelay = (command: string): string =>
+    isRelayed && command.startsWith("paxlock app ")
+      ? `${command} ${relays.shift()?.relay}`
+      : command;
+  const moving = [
+    "Then prepare the move. The relay rejects all other keys, so add any unsure pattern that is a lock:",
+    ...migrations.map(({ command }) => `  ${command}`),
+    "If paxlock migrate refuses this Redis, omit --relay and check the import instead:",
+  ];
   return [
     `Next, create a tenant for ${whose} locks, with room for ${locks} keys and ${Math.round(bytes / 2 ** 20)} MB:`,
-    ...commands.map((command) => `  ${command}`),
-    `  Give each further application its own login and port with: paxlock app create NAME --tenant ${first.tenant} --agent-port PORT`,
-    "Then check the import:",
+    ...commands.map((command) => `  ${withRelay(command)}`),
+    `  Give each further application its own login and port with: paxlock app create NAME --tenant ${first.tenant} --agent-port PORT${isRelayed ? " --relay URL" : ""}`,
+    ...(isRelayed ? moving : ["Then check the import:"]),
     ...imports.map(({ command }) => `  ${command}`),
     ...notes.flatMap((note) => (note === false ? [] : `  ${note}`)),
   ];

@@ -23,7 +23,7 @@ const KEEP_ALIVE_MS = 500;
 const BUILT_IN_MODULES = ["vectorset", "lua"];
 
 export const WITHOUT_IMPORT =
-  'switch without an import, as described in "Migrating from Redis" in the manual';
+  'switch without a copy, as described under "Other methods" in the manual';
 
 interface DatabaseSize {
   readonly keys: number;
@@ -145,11 +145,11 @@ function sourceProblem(info: ReadonlyMap<string, string>): string | null {
     return "is a Sentinel; give the address of the master, which SENTINEL MASTERS shows";
   }
   if (info.get("cluster_enabled") === "1") {
-    return `is part of a Redis Cluster, which cannot be imported; ${WITHOUT_IMPORT}`;
+    return `is part of a Redis Cluster, whose locks cannot be copied at one moment; ${WITHOUT_IMPORT}`;
   }
   if (info.get("role") === "master") return null;
   const master = `${info.get("master_host") ?? "?"}:${info.get("master_port") ?? "?"}`;
-  return `is a replica, whose data may be out of date; import its master, ${master}`;
+  return `is a replica, whose data may be out of date; use its master, ${master}`;
 }
 
 /** Returns the text of a string, integer or error reply, and an empty string for other replies. */

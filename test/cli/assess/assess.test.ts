@@ -7,6 +7,7 @@ import { reportText } from "../../../src/cli/assess/report-text.ts";
 import type { Report } from "../../../src/cli/assess/report.ts";
 import { reportOf } from "../../../src/cli/assess/report.ts";
 import { selects } from "../../../src/cli/import/selection.ts";
+import { LockKeys } from "../../../src/cli/migrate/lock-keys.ts";
 import { toBytes } from "../../../src/config/values.ts";
 import { splitPatterns } from "../../../src/machine/keyspace/pattern-list.ts";
 import { printed } from "../../sdk/printed.ts";
@@ -422,6 +423,22 @@ suite("migration/assess", (test) => {
       const report = assessed(lines.map(change));
       assert.equal([locks(report), Math.round(report.durationMs / 1e3)], [["job 1 0"], 7], name);
     }
+  });
+
+  test("the migration gets the prefix of each pattern, and is not offered without one", () => {
+    const migration = (...names: string[]) =>
+      assessed(
+        names.flatMap((name) =>
+          Array.from({ length: 20 }, (_, id) =>
+            take(100 * id, A, name.replace("#", String(id)), `5f0c9e2ab7d14c6${id}`, 1_000),
+          ),
+        ),
+      ).imports[0]?.migration;
+    const { relay = "", command = "" } = migration("cart:#:lock", "lock:{#}") ?? {};
+    assert.match(relay, /^--relay redis:\S+\/0$/);
+    const patterns = splitPatterns(/--match '(.*)'$/.exec(command)?.[1] ?? "");
+    assert.equal(new LockKeys(patterns).globs.slice(0, 2), ["cart:*", "lock:{*"], command);
+    assert.is(migration("#:lock"), null);
   });
 
   test("the limits allow for keys that accumulate for longer than the log lasts", () => {

@@ -271,7 +271,7 @@ suite(
             expectExit(
               await run(`redis://127.0.0.1:${second.port}`),
               1,
-              `import its master, 127.0.0.1:${server.port}`,
+              `use its master, 127.0.0.1:${server.port}`,
             );
             await replica.call("ACL", "SETUSER", "default", "-config");
             expectExit(
