@@ -83,16 +83,14 @@ export async function moveToRedis(run: Run): Promise<void> {
   const [relays, redis] = [await Relays.listen(tenant), await source.connect()];
   redis.keepAlive();
   const login = loginFor(state.plan, await tenant.claim("paxlock"));
-  const prepare = async (): Promise<void> => {
-    await source.stopOtherCommands();
-    await stale.update();
-    await stale.stop();
-    await deleteKeys(redis, stale.keys);
-    await source.admit(login, users);
-  };
-  const [answered] = await Promise.all([relays.rollCall(), prepare()]);
+  const answered = await relays.rollCall();
   if (answered.some(({ usesLockCommands }) => usesLockCommands))
     throw new CommandFailed("an application uses LOCK.* commands, which Redis does not have");
+  await source.stopOtherCommands();
+  await stale.update();
+  await stale.stop();
+  await deleteKeys(redis, stale.keys);
+  await source.admit(login, users);
   const replicas = (await redis.replicas()).length;
 
   const [startMs, floorMs] = [performance.now(), options.pauseMs + GRACE_MS];

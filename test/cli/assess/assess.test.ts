@@ -428,10 +428,11 @@ suite("migration/assess", (test) => {
   test("the migration gets the prefix of each pattern, and is not offered without one", () => {
     const migration = (...names: string[]) =>
       assessed(
-        names.flatMap((name) =>
-          Array.from({ length: 20 }, (_, id) =>
-            take(100 * id, A, name.replace("#", String(id)), `5f0c9e2ab7d14c6${id}`, 1_000),
-          ),
+        names.flatMap((name, at) =>
+          [1, 2, 3].flatMap((id) => {
+            const [ms, key] = [1_000 * at + 100 * id, name.replace("#", String(id))];
+            return [take(ms, A, key), release(ms + 1, A, key)];
+          }),
         ),
       ).imports[0]?.migration;
     const { relay = "", command = "" } = migration("cart:#:lock", "lock:{#}") ?? {};
