@@ -89,6 +89,10 @@ export interface RelayReport {
   readonly host: string;
   readonly step: number;
   readonly usesLockCommands: boolean;
+  /** The `run_id` of the Redis that has accepted the state's login at this step, or an empty string. */
+  readonly redis: string;
+  /** Why {@link redis} is empty. */
+  readonly problem: string;
 }
 
 /** Returns the name in Redis of a tenant's user. A relay to another database than the prepared one cannot log in. */

@@ -59,6 +59,16 @@ export const MIGRATE_COMMAND = {
         "Continues although some replicas cannot be changed. If one is promoted, the relay cannot log in, and forgotten clients can lock there.",
     },
     {
+      name: "rewrite-config",
+      meaning:
+        "Saves Redis's users with CONFIG REWRITE although there are several. Give it only if no included file and no argument of Redis declares a user.",
+    },
+    {
+      name: "without-redis",
+      meaning:
+        "For finish, instead of the URL: ends the migration of a Redis that is gone for good. If it returns, only its saved fence keeps clients from locking there.",
+    },
+    {
       name: "allow-unsaved",
       meaning:
         "Does not save Redis's users. After a restart of Redis, the relay cannot log in and forgotten clients can lock there, until you repeat the last action.",

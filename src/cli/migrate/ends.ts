@@ -5,8 +5,9 @@ import { CommandFailed } from "../output/complain.ts";
 import { keepInPaxlock } from "./moves.ts";
 import { deleteKeys } from "./records.ts";
 import { Relays } from "./relays.ts";
-import { agree, loginFor, print, relayedUsers, type Run } from "./run.ts";
+import { agree, loginFor, print, relayedUsers, type Options, type Run } from "./run.ts";
 import { usersOf, type Source } from "./source.ts";
+import type { State, Tenant } from "./tenant.ts";
 
 /** Closes the tenant, and lets its users into Redis. A repetition updates the patterns and the passwords. */
 export async function prepare(run: Omit<Run, "state">): Promise<void> {
@@ -20,6 +21,10 @@ export async function prepare(run: Omit<Run, "state">): Promise<void> {
     objections.push(
       "an earlier move has left its fence. First remove it with paxlock migrate back.",
     );
+  for (const name of await source.rivals())
+    objections.push(
+      `another tenant's migration has some of these keys, and an ACL applies to all databases. Its user ${name} lists them. Applications with the same patterns need one migration.`,
+    );
   const steps = [
     ...(state === null ? [`Close the tenant ${tenant.name} in Paxlock.`] : []),
     `Let ${users.map(({ name }) => keyText(name)).join(", ")} use ${plan.match.map(keyText).join(", ")} and their companions in database ${plan.db} of Redis ${plan.address}, through the relay.`,
@@ -27,10 +32,11 @@ export async function prepare(run: Omit<Run, "state">): Promise<void> {
   if (!(await agree(run, steps, objections))) return;
 
   const isSameServer = (await source.isPrepared()) || plan.address === state?.plan.address;
-  let login = state?.login ?? loginFor(plan, 0);
+  let login = state === null || plan.isManaged ? loginFor(plan, tenant) : state.login;
   if (state !== null && !(isSameServer && plan.db === state.plan.db)) {
     const relays = await Relays.listen(tenant);
-    login = loginFor(plan, await tenant.claim("redis"));
+    login = loginFor(plan, tenant);
+    await tenant.claim("redis");
     if (plan.isManaged || (await relays.rollCall()).length > 0)
       throw new CommandFailed(
         `the agents relay to database ${state.plan.db} of Redis ${state.plan.address}; stop them before you change that`,
@@ -39,8 +45,10 @@ export async function prepare(run: Omit<Run, "state">): Promise<void> {
   await tenant.claim("redis", { login, plan });
   await source.stopOtherCommands();
   await source.admit(login, users);
+  const wanted = source.relayRules(login, users);
+  await source.deleteUsers((name) => name === plan.id || wanted.some(([one]) => one === name));
   await tenant.set("redis", { isLast: true });
-  if (plan.isManaged) await requireManagedUsers(source, source.relayRules(login, users));
+  if (plan.isManaged) await requireManagedUsers(source, wanted);
   print(
     `The tenant ${tenant.name} is prepared. Give all its applications the agent's URL, and then run paxlock migrate move.`,
   );
@@ -64,6 +72,25 @@ async function requireManagedUsers(source: Source, wanted: readonly string[][]):
   throw new CommandFailed(
     "create these users in Redis, each with the password of its application, and repeat this command",
   );
+}
+
+/** After a restore, the tenant keeps the keys of the backup. */
+export async function finishWithoutRedis(
+  tenant: Tenant,
+  state: State,
+  options: Options,
+): Promise<void> {
+  if (state.phase === "redis") throw new CommandFailed("the locks are in Redis");
+  const steps = ["Open the tenant for good, with the keys that it has now. Redis is not changed."];
+  if (state.phase !== "done" && !(await agree({ source: null, options }, steps, []))) return;
+  if (state.phase === "restored") {
+    // No user of Redis has this login, so no relay can lock there meanwhile.
+    await tenant.claim("redis", { login: `${state.plan.id}-none-` });
+    await tenant.set("leaving-redis");
+    await tenant.set("paxlock");
+  }
+  if (state.phase !== "done") await tenant.claim("done");
+  print("The migration is finished.");
 }
 
 export async function finish(run: Run): Promise<void> {

@@ -52,7 +52,7 @@ export class LockKeys {
     const { ranges, shared } = companionRanges(own);
     const all = [...new Map([...own, ...ranges].map((one) => [globOf(one), one])).values()];
     this.#ranges = all.filter((one) => !all.some((other) => other !== one && covers(other, one)));
-    this.#shared = shared;
+    this.#shared = shared.filter((key) => !this.has(key));
   }
 
   has(key: string): boolean {
@@ -62,12 +62,16 @@ export class LockKeys {
   }
 
   isShared(key: string): boolean {
-    return this.#shared.includes(key) && !this.has(key);
+    return this.#shared.includes(key);
+  }
+
+  get globs(): string[] {
+    return this.#ranges.map(globOf);
   }
 
   /** The patterns of the relay's users. */
-  get globs(): string[] {
-    return [...this.#ranges.map(globOf), ...this.#shared];
+  get relayGlobs(): string[] {
+    return [...this.globs, ...this.#shared];
   }
 
   /** One key of each range. */

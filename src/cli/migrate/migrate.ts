@@ -13,7 +13,8 @@ import { keyText } from "../import/report.ts";
 import { sourceOf } from "../import/source-address.ts";
 import { CommandFailed, UsageError, warn } from "../output/complain.ts";
 import { ownDuration, splitOptions } from "../own-options.ts";
-import { finish, prepare } from "./ends.ts";
+import { finish, finishWithoutRedis, prepare } from "./ends.ts";
+import { lowerFence } from "./fence.ts";
 import { LockKeys } from "./lock-keys.ts";
 import { moveToPaxlock, moveToRedis } from "./moves.ts";
 import { print, type Options } from "./run.ts";
@@ -34,7 +35,11 @@ export async function migrate(argv: readonly string[]): Promise<void> {
   const { own } = split;
   const [action = "", name = "", url] = split.operands;
   const isKnown = ["prepare", "status", ...Object.keys(ACTIONS)].includes(action);
-  if (!isKnown || name === "" || (url === undefined) !== (action === "status"))
+  if (
+    !isKnown ||
+    name === "" ||
+    (url === undefined) !== (action === "status" || own.has("without-redis"))
+  )
     throw new UsageError(`usage: ${MIGRATE_COMMAND.usage}`);
   for (const [option, actions] of Object.entries(ONLY_WITH))
     if (own.has(option) && !actions.includes(action))
@@ -53,8 +58,11 @@ export async function migrate(argv: readonly string[]): Promise<void> {
 
   await withCluster(addressOf(split), async (cluster) => {
     const tenant = new Tenant(cluster, toBytes(name));
-    if (redis === null) return print(statusText(name, await tenant.read()));
-    const state = await outsidePause(tenant);
+    const state = await (action === "status" ? tenant.read() : outsidePause(tenant));
+    if (redis === null) {
+      if (action === "status" || state === null) return print(statusText(name, state));
+      return finishWithoutRedis(tenant, state, options);
+    }
     const address = formatEndpoint(redis.address);
     const plan =
       action === "prepare"
@@ -77,12 +85,12 @@ export async function migrate(argv: readonly string[]): Promise<void> {
         }
         if (!isPrepared && !(address === plan.address && state.phase !== "redis"))
           throw new CommandFailed(
-            `Redis ${address} has no users of this migration, which was prepared on ${plan.address}. If it has lost them in a restart, repeat paxlock migrate prepare`,
+            `Redis ${address} has no users of this migration, which was prepared on ${plan.address}. ${state.phase === "redis" ? "If it has lost them in a restart, repeat paxlock migrate prepare" : "If that server is gone, run paxlock migrate finish --without-redis"}`,
           );
         await ACTIONS[action as keyof typeof ACTIONS]({ tenant, source, state, options });
       } catch (thrown) {
         throw thrown instanceof CommandFailed && tenant.hasClaimed
-          ? await giveUp(tenant, thrown)
+          ? await giveUp(tenant, source, thrown)
           : thrown;
       }
     });
@@ -93,8 +101,13 @@ const ONLY_WITH = {
   match: ["prepare"],
   managed: ["prepare"],
   watch: ["move"],
+  "without-redis": ["finish"],
   "max-pause": ["move", "back"],
 };
+
+/** Redis 7.0 checks the transactions in its append-only file against the rules of `default`. */
+const FENCE_STANDS =
+  "The fence still stands, so a restart of Redis could lose locks. Remove it with paxlock migrate back, or complete the move";
 
 function patternsOf(list: string): string[] {
   const patterns = splitPatterns(toBytes(list));
@@ -133,7 +146,11 @@ async function outsidePause(tenant: Tenant): Promise<State | null> {
 }
 
 /** Ends this command's pause and claim before their deadline. Returns the failure, with the side that has the locks. */
-async function giveUp(tenant: Tenant, failure: CommandFailed): Promise<CommandFailed> {
+async function giveUp(
+  tenant: Tenant,
+  source: Source,
+  failure: CommandFailed,
+): Promise<CommandFailed> {
   const cause = failure.message.startsWith("STALE")
     ? "the pause took longer than --max-pause, or another command has taken over"
     : failure.message;
@@ -142,7 +159,19 @@ async function giveUp(tenant: Tenant, failure: CommandFailed): Promise<CommandFa
     const state = await tenant.read();
     if (state?.owner === tenant.owner)
       await tenant.set(RETURNS[state.phase] ?? state.phase, { isLast: true });
-    if (tenant.state !== null) outcome = sideText(tenant.state.phase);
+    if (tenant.state === null) return failure;
+    const { phase, owner, plan } = tenant.state;
+    outcome = sideText(phase);
+    if (phase === "redis" && owner === "" && plan.fenced.length > 0) {
+      outcome += `. ${FENCE_STANDS}`;
+      // This fails if a later command has closed the connections.
+      await source.requireSameRoles();
+      await tenant.set("redis");
+      await source.stopOtherCommands();
+      await lowerFence(source, plan);
+      await tenant.set("redis", { plan: { ...plan, fenced: [] }, isLast: true });
+      outcome = sideText(phase);
+    }
   } catch (thrown) {
     if (!(thrown instanceof CommandFailed)) throw thrown;
   }
@@ -163,6 +192,7 @@ function statusText(name: string, state: State | null): string {
   const users = [...new Set(fenced.map(([user]) => keyText(user)))].join(", ");
   return [
     `${sideText(state.phase)}.${state.owner === "" ? "" : " A command is running, or was interrupted."}`,
+    ...(state.phase === "redis" && state.owner === "" && users !== "" ? [`${FENCE_STANDS}.`] : []),
     `Redis: ${address}, database ${db}`,
     `Keys: ${match.map(keyText).join(", ")}`,
     ...(isManaged ? [] : [`Fenced users: ${users === "" ? "none" : users}`]),

@@ -1,16 +1,16 @@
 /** The two moves. `README.md` explains why each step may be the last. */
 import { groupBy } from "../../base/collections/group-by.ts";
 import type { Millis } from "../../base/ids.ts";
-import type { KeyRecord } from "../../base/migration.ts";
+import type { KeyRecord, RelayReport } from "../../base/migration.ts";
 import { printable } from "../assess/report.ts";
-import type { Redis } from "../import/redis.ts";
+import { textOf, type Redis } from "../import/redis.ts";
 import { keyCount, keyText } from "../import/report.ts";
 import { CommandFailed } from "../output/complain.ts";
 import { fenceObjections, findGaps, lowerFence, raiseFence, withGaps, type Gap } from "./fence.ts";
 import { deleteKeys, Mirror, writeKeys } from "./records.ts";
-import { Relays } from "./relays.ts";
+import { agentsText, Relays } from "./relays.ts";
 import { agree, loginFor, print, relayedUsers, type Run } from "./run.ts";
-import { deniedKeys, directClients } from "./strays.ts";
+import { deniedKeys, directClients, foreignKeys } from "./strays.ts";
 
 /** Every lease outlasts the longest pause by this much, so that a delayed renewal is still in time. */
 const GRACE_MS: Millis = 3_000;
@@ -30,40 +30,38 @@ export async function moveToPaxlock(run: Run): Promise<void> {
     objections.push(...(await directClients(source, options.watchMs)));
   }
   const mirror = await Mirror.read(source);
+  objections.push(...mirror.problems, ...foreignKeys(source, mirror.keys));
   const steps = [
-    ...fenceSteps(run, gaps),
+    ...(await fenceSteps(run, gaps)),
     `Pause the agents, and move about ${keyCount(mirror.keys.length)} to Paxlock.`,
   ];
-  if (!(await agree(run, steps, [...objections, ...mirror.problems]))) return;
+  if (!(await agree(run, steps, objections))) return;
 
-  const relays = await Relays.listen(tenant);
-  const login = loginFor(
-    state.plan,
+  const [relays, login] = [await Relays.listen(tenant), loginFor(state.plan, tenant)];
+  const answered = await relays.tested(
     await tenant.claim("redis", { plan: withGaps(state.plan, gaps) }),
   );
-  const prepare = async (): Promise<void> => {
-    await source.stopOtherCommands();
-    await raiseFence(source, gaps);
-    // The relays use these users only if the move returns.
-    await source.admit(login, users);
-    await tenant.clear();
-  };
-  const [answered] = await Promise.all([relays.rollCall(), prepare()]);
+  requireSameRedis(run, answered);
+  await source.stopOtherCommands();
+  await raiseFence(source, gaps);
+  // The relays use these users only if the move returns.
+  await source.admit(login, users);
+  await tenant.clear();
   const floorMs = options.pauseMs + GRACE_MS;
   await mirror.update();
-  await mirror.prolong(mirror.keys, floorMs);
+  await mirror.protect(floorMs);
   await mirror.update();
 
   const startMs = performance.now();
   const step = await tenant.set("leaving-redis", { login, patienceMs: options.pauseMs });
   await relays.paused(step, options.pauseMs / 2);
   await source.shutOutRelays(login);
-  const changed = await mirror.update();
+  await mirror.update();
   const records = await mirror.records(floorMs);
-  await Promise.all([mirror.prolong(changed, floorMs), source.save(), tenant.load(records)]);
-  await source.master.requireMaster();
-  await tenant.set("paxlock");
+  await Promise.all([source.save(), source.requireSameRoles(), tenant.load(records)]);
+  await tenant.set("paxlock", { login: "" });
   printMoved(records.length, "Paxlock", startMs, answered.length);
+  await mirror.stop();
   await tidyInPaxlock(run);
 }
 
@@ -82,21 +80,22 @@ export async function moveToRedis(run: Run): Promise<void> {
   const stale = await Mirror.read(source);
   const [relays, redis] = [await Relays.listen(tenant), await source.connect()];
   redis.keepAlive();
-  const login = loginFor(state.plan, await tenant.claim("paxlock"));
-  const answered = await relays.rollCall();
-  if (answered.some(({ usesLockCommands }) => usesLockCommands))
-    throw new CommandFailed("an application uses LOCK.* commands, which Redis does not have");
+  const login = loginFor(state.plan, tenant);
+  await tenant.claim("paxlock", { login: "" });
   await source.stopOtherCommands();
+  await source.admit(login, users);
+  const answered = await relays.tested(await tenant.set("paxlock", { login }));
+  requireReturnable(answered);
+  requireSameRedis(run, answered);
   await stale.update();
   await stale.stop();
   await deleteKeys(redis, stale.keys);
-  await source.admit(login, users);
   const replicas = (await redis.replicas()).length;
 
   const [startMs, floorMs] = [performance.now(), options.pauseMs + GRACE_MS];
   const leftMs = (): Millis => Math.max(1, startMs + options.pauseMs - performance.now());
   await relays.paused(
-    await tenant.set("draining", { login, patienceMs: leftMs(), floorMs }),
+    await tenant.set("draining", { patienceMs: leftMs(), floorMs }),
     leftMs() / 2,
   );
   await tenant.set("leaving-paxlock", { patienceMs: leftMs(), floorMs });
@@ -109,7 +108,7 @@ export async function moveToRedis(run: Run): Promise<void> {
     writes.at(-1)?.catch(() => undefined);
   }
   await Promise.all(writes);
-  await requireReplicated(redis, replicas, leftMs());
+  await Promise.all([requireReplicated(redis, replicas, leftMs()), source.requireSameRoles()]);
   await tenant.set("redis");
   printMoved(count, "Redis", startMs, answered.length);
   await tidyInRedis(run, login);
@@ -120,9 +119,9 @@ export async function keepInPaxlock(run: Run, lastSteps: readonly string[] = [])
   const { tenant, source, state } = run;
   const gaps = await findGaps(source);
   if (lastSteps.length === 0) print("The locks are in Paxlock already.");
-  const steps = [...fenceSteps(run, gaps), ...lastSteps];
+  const steps = [...(await fenceSteps(run, gaps)), ...lastSteps];
   if (!(await agree(run, steps, await fenceObjections(source, gaps)))) return false;
-  await tenant.claim("paxlock", { plan: withGaps(state.plan, gaps) });
+  await tenant.claim("paxlock", { login: "", plan: withGaps(state.plan, gaps) });
   await source.stopOtherCommands();
   await raiseFence(source, gaps);
   await tidyInPaxlock(run);
@@ -142,7 +141,7 @@ async function keepInRedis(run: Run): Promise<void> {
   const reopen =
     "Let the agents use the keys that Redis has now. Nothing is copied from the backup.";
   if (!(await agree(run, [...(isRestored ? [reopen] : []), ...unfenceSteps(run)], []))) return;
-  const login = isRestored ? loginFor(state.plan, state.step) : state.login;
+  const login = isRestored ? loginFor(state.plan, tenant) : state.login;
   if (isRestored) await source.admit(login, await relayedUsers(tenant));
   await tenant.claim("redis", { login });
   await source.stopOtherCommands();
@@ -156,14 +155,20 @@ async function tidyInRedis({ tenant, source, state: { plan } }: Run, login: stri
   await tenant.set("redis", { plan: { ...plan, fenced: [] }, isLast: true });
 }
 
-function fenceSteps({ source }: Run, gaps: readonly Gap[]): string[] {
-  return [...groupBy(gaps, ({ user }) => user.name)].map(([name, all]) => {
+async function fenceSteps({ source }: Run, gaps: readonly Gap[]): Promise<string[]> {
+  const sorts = /^cmdstat_sort/m.test(textOf(await source.master.call("INFO", "commandstats")));
+  const steps = [...groupBy(gaps, ({ user }) => user.name)].map(([name, all]) => {
     const [{ user, fenced }] = all as [Gap];
     const patterns = `${printable(user.patterns.slice(0, 3).join(" "))}${user.patterns.length > 3 ? " …" : ""}`;
     const servers = all.map(({ redis }) => redis.name).join(", ");
     const locks = source.plan.match.map(keyText).join(", ");
     return `Deny the user ${keyText(name)} the keys ${locks} and their companions on ${servers}: ${fenced.length} key patterns replace ${patterns}.`;
   });
+  if (!sorts || steps.length === 0) return steps;
+  return [
+    ...steps,
+    "These users lose SORT with BY or GET, which needs all keys. Some client uses SORT.",
+  ];
 }
 
 function unfenceSteps({ state }: Run): string[] {
@@ -171,6 +176,30 @@ function unfenceSteps({ state }: Run): string[] {
   return users.length === 0
     ? []
     : [`Give the lock keys back to these users of Redis: ${users.join(", ")}.`];
+}
+
+function requireReturnable(relays: readonly RelayReport[]): void {
+  const native = relays.filter(({ usesLockCommands }) => usesLockCommands);
+  if (native.length > 0) {
+    throw new CommandFailed(
+      `an application uses LOCK.* commands, which Redis does not have. Once it no longer does, restart ${agentsText(native)}`,
+    );
+  }
+  const failed = relays.filter(({ redis }) => redis === "");
+  if (failed.length > 0)
+    throw new CommandFailed(
+      `${agentsText(failed)} cannot use Redis: ${printable(failed[0]?.problem ?? "")}`,
+    );
+}
+
+/** A managed service may answer from several processes. */
+function requireSameRedis({ source }: Run, relays: readonly RelayReport[]): void {
+  const own = ["", source.info.get("run_id") ?? "unknown"];
+  const others = relays.filter(({ redis }) => !own.includes(redis));
+  if (others.length > 0 && !source.plan.isManaged)
+    throw new CommandFailed(
+      `${agentsText(others)} relay to another server than Redis ${source.master.name}`,
+    );
 }
 
 /** Fails if the relay could not use one of the keys in Redis. */

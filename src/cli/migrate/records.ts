@@ -10,11 +10,17 @@ import { batches } from "./batches.ts";
 import type { Source } from "./source.ts";
 import { Subscription } from "./subscription.ts";
 
-/** Gives each key a TTL of at least ARGV[1]. Redis 6.2 has no PEXPIRE GT. */
+/** Prolongs each lease below ARGV[1]. The added second keeps the resulting invalidation from causing another write. */
 const PROLONG_SCRIPT = `
 for _, key in ipairs(KEYS) do
   local ttl = redis.call('pttl', key)
-  if ttl >= 0 and ttl < tonumber(ARGV[1]) then redis.call('pexpire', key, ARGV[1]) end
+  if ttl >= 0 and ttl < tonumber(ARGV[1]) then redis.call('pexpire', key, ARGV[1] + 1000) end
+  if redis.call('type', key).ok == 'hash' then
+    for _, field in ipairs(ARGV[2] == 'fields' and redis.call('hkeys', key) or {}) do
+      ttl = redis.call('hpttl', key, 'fields', 1, field)[1]
+      if ttl >= 0 and ttl < tonumber(ARGV[1]) then redis.call('hpexpire', key, ARGV[1] + 1000, 'fields', 1, field) end
+    end
+  end
 end`;
 
 /** Replaces the keys. ARGV has their records. */
@@ -56,6 +62,8 @@ export class Mirror {
   readonly #values = new Map<string, SourceKey | string>();
   readonly #changed = new Set<string>();
   readonly #invalidations: Subscription;
+  /** The last arguments of {@link PROLONG_SCRIPT}, once the leases are protected. */
+  #floor: readonly string[] | null = null;
 
   private constructor(source: Source, redis: Redis, listener: Redis) {
     this.#redis = redis;
@@ -63,7 +71,10 @@ export class Mirror {
     this.#invalidations = new Subscription(socket, `Redis ${redis.name}`, (message) => {
       // Null follows a flush of any database.
       const keys = message === null ? this.#values.keys() : itemsOf(message).map(textOf);
-      for (const key of keys) if (source.keys.has(key)) this.#changed.add(key);
+      const locks = [...keys].filter((key) => source.keys.has(key));
+      for (const key of locks) this.#changed.add(key);
+      // A lost connection also fails the next update.
+      this.#prolong(locks).catch(() => undefined);
     });
   }
 
@@ -92,33 +103,34 @@ export class Mirror {
     );
   }
 
-  /** Reads the keys that have changed, and returns them. The copy is exact if nobody can write them any more. */
-  async update(): Promise<string[]> {
+  /** Reads the keys that have changed. The copy is exact if nobody can write them any more. */
+  async update(): Promise<void> {
     await this.#invalidations.sync();
     const keys = [...this.#changed];
     this.#changed.clear();
     for (const batch of batches(keys.map((key) => [key]))) await this.#read(batch.flat());
-    return keys;
   }
 
-  /** Ends the updates. */
+  /** Ends the updates and the protection. */
   async stop(): Promise<void> {
+    this.#floor = null;
     await this.#redis.require("CLIENT", "TRACKING", "OFF");
   }
 
-  /** Makes the leases of these keys last for at least `floorMs`. */
-  async prolong(keys: readonly string[], floorMs: Millis): Promise<void> {
-    const [redis, floor] = [this.#redis, String(floorMs)];
-    const ofKeys = batches(keys.map((key) => [key])).map(async (batch) =>
-      redis.require("EVAL", PROLONG_SCRIPT, String(batch.length), ...batch.flat(), floor),
-    );
-    const ofFields = keys.flatMap((key) => {
-      const value = this.#values.get(key);
-      const fields = [...((typeof value === "object" && value.fieldExpiries?.keys()) || [])];
-      if (fields.length === 0) return [];
-      return redis.call("HPEXPIRE", key, floor, "GT", "FIELDS", String(fields.length), ...fields);
-    });
-    await Promise.all([...ofKeys, ...ofFields]);
+  /** Keeps every lease from ending within `floorMs`, from now on also after each write. */
+  async protect(floorMs: Millis): Promise<void> {
+    // Fields cannot expire before Redis 7.4.
+    const [known = null] = itemsOf(await this.#redis.require("COMMAND", "INFO", "HPTTL"));
+    this.#floor = [String(floorMs), known === null ? "" : "fields"];
+    await this.#prolong([...new Set([...this.#values.keys(), ...this.#changed])]);
+  }
+
+  async #prolong(keys: readonly string[]): Promise<void> {
+    const floor = this.#floor;
+    if (floor === null) return;
+    const prolong = async (batch: (readonly string[])[]): Promise<unknown> =>
+      this.#redis.require("EVAL", PROLONG_SCRIPT, String(batch.length), ...batch.flat(), ...floor);
+    await Promise.all(batches(keys.map((key) => [key])).map(prolong));
   }
 
   /** Each lease lasts at least as long as in Redis, and at least `floorMs`. */

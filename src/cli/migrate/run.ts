@@ -4,7 +4,7 @@ import { keyText } from "../import/report.ts";
 import { CommandFailed } from "../output/complain.ts";
 import { confirm } from "../output/confirm.ts";
 import type { AclUser } from "./acl.ts";
-import type { Source } from "./source.ts";
+import { usersOf, type Source } from "./source.ts";
 import type { Plan, State, Tenant } from "./tenant.ts";
 
 export interface Options {
@@ -27,21 +27,11 @@ export function print(line: string): void {
 
 /** Shows the plan, and returns true if it should run. Fails if there are objections. */
 export async function agree(
-  { source, options: { has } }: Pick<Run, "source" | "options">,
+  { source, options: { has } }: { readonly source: Source | null; readonly options: Options },
   steps: readonly string[],
   objections: readonly string[],
 ): Promise<boolean> {
-  const all = [...objections];
-  if (!has("skip-replicas"))
-    all.push(
-      ...source.replicaProblems.map((problem) => `${problem}. Stop it, or add --skip-replicas.`),
-    );
-  for (const { redis, save } of source.servers) {
-    if (typeof save !== "string" || source.plan.isManaged || has("allow-unsaved")) continue;
-    all.push(
-      `Redis ${redis.name} would lose the changes to its users in a restart, because ${save}. Give it an aclfile, or add --allow-unsaved.`,
-    );
-  }
+  const all = [...objections, ...(source === null ? [] : await durabilityObjections(source, has))];
   if (steps.length > 0) print(["The plan:", ...steps.map((step) => `  - ${step}`)].join("\n"));
   if (all.length > 0) throw new CommandFailed(`nothing was changed, because:\n${all.join("\n")}`);
   if (has("dry-run")) print("This was a dry run. Nothing was changed.");
@@ -52,9 +42,35 @@ export async function agree(
   throw new CommandFailed("nothing was changed");
 }
 
+/** Returns the reasons why a change to the users might not outlast a restart or failover. */
+async function durabilityObjections(source: Source, has: Options["has"]): Promise<string[]> {
+  const all: string[] = [];
+  if (!has("skip-replicas"))
+    all.push(
+      ...source.replicaProblems.map((problem) => `${problem}. Stop it, or add --skip-replicas.`),
+    );
+  for (const { redis, save } of source.servers) {
+    if (source.plan.isManaged || has("allow-unsaved")) continue;
+    if (typeof save !== "string") {
+      const isRisky = save[0] === "CONFIG" && !has("rewrite-config");
+      const isDeclared = ({ name }: AclUser): boolean =>
+        name !== "default" && !/^paxlock-/.test(name);
+      if (isRisky && (await usersOf(redis)).some(isDeclared))
+        all.push(
+          `Redis ${redis.name} has users but no aclfile. If an included file or its command line declares one, it cannot start after CONFIG REWRITE. Otherwise add --rewrite-config.`,
+        );
+      continue;
+    }
+    all.push(
+      `Redis ${redis.name} would lose the changes to its users in a restart, because ${save}. Give it an aclfile, or add --allow-unsaved.`,
+    );
+  }
+  return all;
+}
+
 /** Each period in Redis has its own users, so Redis itself refuses a relay that has missed a move. */
-export function loginFor({ id, isManaged }: Plan, step: number): string {
-  return isManaged ? `${id}-` : `${id}-${step}-`;
+export function loginFor({ id, isManaged }: Plan, { owner }: Tenant): string {
+  return isManaged ? `${id}-` : `${id}-${owner}-`;
 }
 
 /** Returns the tenant's users that get a user in Redis. A restricted one would gain rights there. */

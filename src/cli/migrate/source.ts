@@ -10,15 +10,24 @@ import type { NodeAddress } from "../connection/node-client.ts";
 import { itemsOf, Redis, textOf } from "../import/redis.ts";
 import { findReplicas } from "../import/replicas.ts";
 import { newPassword, passwordRule } from "../init/client-files.ts";
+import { CommandFailed } from "../output/complain.ts";
 import { parseUsers, type AclUser } from "./acl.ts";
 import { LockKeys } from "./lock-keys.ts";
 import type { Plan } from "./tenant.ts";
 
-/** A tenant's user may run these too, but cannot list or reach other data. Redis 6.2 takes CLIENT as one command. */
+/** The relay cannot list, reach or flush other data. Redis 6.2 takes CLIENT as one command. */
 const COMMAND_RULES = [
   ...["+@all", "-@dangerous", "-@admin", "-scan", "-randomkey", "-move", "-copy", "+info", "+role"],
+  ...["-@scripting", "+eval", "+evalsha", "+script|load", "+script|exists"],
   ...["setname", "getname", "id", "tracking", "caching"].map((name) => `+client|${name}`),
 ];
+
+/** Redis 6.2 would reject these rules. */
+const NEWER_RULES = ["+eval_ro", "+evalsha_ro"];
+
+/** The names of any migration's marker, and of its command. */
+const MARKER = /^paxlock-[\da-f]{8}$/;
+const COMMAND = /^paxlock-[\da-f]{8}-command-/;
 
 export interface Server {
   readonly redis: Redis;
@@ -37,6 +46,8 @@ export class Source {
   readonly #opened: Redis[];
   #copier: NodeAddress | null = null;
   #hasSaved = false;
+  /** The master's INFO, as it was at the start. */
+  info: ReadonlyMap<string, string> = new Map();
 
   private constructor(master: Redis, plan: Plan, owner: string) {
     this.master = master;
@@ -88,10 +99,34 @@ export class Source {
   /** Closes the connections of all other commands. Call it after the claim, and before any change. */
   async stopOtherCommands(): Promise<void> {
     for (const { redis } of this.servers) {
-      for (const { name = "", id = "" } of await clientsOf(redis))
-        if (this.isOurs(name) && name !== this.#name)
-          await redis.require("CLIENT", "KILL", "ID", id);
+      for (const { name = "", id = "", addr = "" } of await clientsOf(redis)) {
+        if (!COMMAND.test(name) || name === this.#name) continue;
+        // Both would read and then overwrite the same users' patterns.
+        if (!this.isOurs(name))
+          throw new CommandFailed(
+            `another tenant's migration is changing Redis ${redis.name} from ${addr}`,
+          );
+        await redis.require("CLIENT", "KILL", "ID", id);
+      }
     }
+  }
+
+  /** Returns the markers of other migrations that have some of these keys. An ACL applies to all databases. */
+  async rivals(): Promise<string[]> {
+    const overlaps = (rule: string): boolean => this.keys.divide(rule.slice(1))?.locks.length !== 0;
+    return (await usersOf(this.master)).flatMap(({ name, patterns }) =>
+      MARKER.test(name) && !this.isOurs(name) && patterns.some(overlaps) ? name : [],
+    );
+  }
+
+  /** Fails if there has been a failover. */
+  async requireSameRoles(): Promise<void> {
+    const check = async ({ redis }: Server): Promise<void> => {
+      const [role] = itemsOf(await redis.require("ROLE"));
+      if ((role === "master") !== (redis === this.master))
+        throw new CommandFailed(`Redis ${redis.name} has changed its role`);
+    };
+    await Promise.all(this.servers.map(check));
   }
 
   /** Returns the arguments of ACL SETUSER for each user of the relay. They have the passwords of the tenant's users. */
@@ -99,16 +134,18 @@ export class Source {
     return users.map(({ name, rules }) => [
       ...[relayUser(login, this.plan.db, name), "reset", "on"],
       ...rules.filter((rule) => rule.startsWith("#")),
-      ...this.keys.globs.map((glob) => `~${glob}`),
+      ...this.keys.relayGlobs.map((glob) => `~${glob}`),
       ...["allchannels", ...COMMAND_RULES],
+      ...(this.info.get("redis_version")?.startsWith("6.") === true ? [] : NEWER_RULES),
     ]);
   }
 
-  /** Also creates a user without rights, which identifies the source while the locks are in Paxlock. */
+  /** Also creates the marker: a user without commands, which identifies the source and names the lock keys. */
   async admit(login: string, users: readonly AclUser[]): Promise<void> {
     if (this.plan.isManaged) return;
+    const marker = [this.plan.id, "reset", ...this.keys.globs.map((glob) => `~${glob}`)];
     await this.change(async (redis) => {
-      for (const rules of [[this.plan.id], ...this.relayRules(login, users)])
+      for (const rules of [marker, ...this.relayRules(login, users)])
         await redis.require("ACL", "SETUSER", ...rules);
     });
   }
@@ -164,6 +201,7 @@ export class Source {
     const { master } = this;
     master.keepAlive();
     await master.requireMaster();
+    this.info = await master.info();
     const inspect = async (redis: Redis): Promise<Server> => {
       await redis.require("CLIENT", "SETNAME", this.#name);
       return { redis, save: this.plan.isManaged ? "it is managed" : await saveCommand(redis) };

@@ -5,6 +5,7 @@ import { printable } from "../assess/report.ts";
 import { follow } from "../assess/watch.ts";
 import { itemsOf, textOf } from "../import/redis.ts";
 import { keyText } from "../import/report.ts";
+import { selects } from "../import/selection.ts";
 import { clientsOf, type Source } from "./source.ts";
 
 const CLIENTS_MAX = 100_000;
@@ -67,6 +68,15 @@ export async function directClients(source: Source, durationMs: Millis): Promise
 function keysOf([name = "", first, count, ...rest]: readonly string[]): string[] {
   if (/^(?:eval|fcall)/i.test(name)) return rest.slice(0, Number(count));
   return first === undefined || KEYLESS.test(name) ? [] : [first];
+}
+
+/** Describes the keys that the fence would cover only because it needs prefixes, such as `{orders}:items` for `orders`. */
+export function foreignKeys({ plan }: Source, keys: readonly string[]): string[] {
+  const foreign = keys.filter((key) => !selects(plan.match, key)).slice(0, SHOWN_MAX);
+  if (foreign.length === 0) return [];
+  return [
+    `the fence cannot tell ${foreign.map(keyText).join(", ")} from the companions of your locks. Add locks to --match with paxlock migrate prepare, and rename other data.`,
+  ];
 }
 
 /** Describes the keys that the applications have tried to use, and that the migration does not include. */

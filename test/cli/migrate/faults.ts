@@ -6,6 +6,7 @@ import { once } from "node:events";
 import { connect, createServer, type AddressInfo, type Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
+import { present } from "../../../src/base/assert.ts";
 import { RequestDecoder } from "../../../src/resp/decoder.ts";
 import { AgentProcess } from "../../support/agent-process.ts";
 import { ManagedProcess } from "../../support/managed-process.ts";
@@ -105,13 +106,16 @@ class Workers {
 
 class Trial {
   readonly #setup: Setup;
-  readonly #agents: AgentProcess[];
+  /** The agent that fails. */
+  #agent: AgentProcess;
   readonly #workers: Workers;
   #cases = 0;
+  #beforeStep = async (_step: string): Promise<void> => undefined;
+  #slept: Promise<void> | null = null;
 
   constructor(setup: Setup) {
     this.#setup = setup;
-    this.#agents = [...setup.agents];
+    this.#agent = present(setup.agents[1], "there are two agents");
     this.#workers = new Workers(setup.agents.map(({ port }) => port));
   }
 
@@ -123,7 +127,7 @@ class Trial {
     assert.is(await this.#ask(0, "SET", held, "me", "NX", "PX", 600_000), "OK", title);
     const steps: string[] = [];
     let recover = async (): Promise<unknown> => null;
-    let injected: Promise<void> | null = null;
+    let injected = null as Promise<void> | null;
     const inject = async (): Promise<void> => {
       if (fault === "command killed") await command.end("SIGKILL");
       else if (fault === "command frozen") {
@@ -134,12 +138,12 @@ class Trial {
         await this.#workers.progress();
         command.signal("SIGCONT");
       } else if (fault === "agent killed") {
-        const { port } = this.#agents[1]!;
-        await this.#agents[1]!.end("SIGKILL");
-        this.#agents[1] = new AgentProcess(this.#setup.agentOptions, port);
+        const { port } = this.#agent;
+        await this.#agent.end("SIGKILL");
+        this.#agent = new AgentProcess(this.#setup.agentOptions, port);
       } else if (fault === "agent frozen") {
-        await this.#agents[1]!.freeze();
-        recover = async () => this.#agents[1]!.signal("SIGCONT");
+        await this.#agent.freeze();
+        recover = async () => this.#agent.signal("SIGCONT");
       } else if (fault === "node killed") {
         const leader = await cluster.leader();
         await cluster.node(leader).kill();
@@ -154,6 +158,7 @@ class Trial {
       const step = stepOf(args);
       if (step === null) return;
       if (!steps.includes(step)) steps.push(step);
+      await this.#beforeStep(step);
       if (step === at) await (injected ??= inject());
     });
     const url = `redis://127.0.0.1:${await proxies.open(server.port)}/${DB}`;
@@ -187,9 +192,19 @@ class Trial {
   }
 
   async stop(): Promise<void> {
-    this.#agents[1]?.signal("SIGCONT");
+    this.#agent.signal("SIGCONT");
     await this.#workers.stop();
-    await this.#agents[1]?.end("SIGKILL");
+    await this.#agent.end("SIGKILL");
+  }
+
+  /** A lease that is taken just before the pause outlasts a pause that is longer than it. */
+  async outlastPause(): Promise<void> {
+    this.#beforeStep = async (step) => {
+      if (step === "leaving-redis") await this.#ask(0, "SET", "lock:short", "me", "PX", 1_500);
+      if (step === "DELUSER relay") await (this.#slept ??= sleep(2_000));
+    };
+    await this.run("move");
+    assert.is(await this.#ask(1, "GET", "lock:short"), "me");
   }
 
   async #ask(agent: number, ...args: readonly (string | number)[]): Promise<unknown> {
@@ -258,6 +273,7 @@ export async function interruptMoves(
         await trial.run("move", index < forward.length ? fault : null, forward[index]);
         await trial.run("back", index < backward.length ? fault : null, backward[index]);
       }
+      if (fault === "command killed") await trial.outlastPause();
     } finally {
       await trial.stop();
     }

@@ -1,6 +1,7 @@
 /** The keys of a migration, and the ACL patterns that leave them out. */
 import fc from "fast-check";
 import * as assert from "uvu/assert";
+import { present } from "../../../src/base/assert.ts";
 import { parseUsers } from "../../../src/cli/migrate/acl.ts";
 import { LockKeys } from "../../../src/cli/migrate/lock-keys.ts";
 import { matchesGlob } from "../../../src/machine/keyspace/glob.ts";
@@ -23,12 +24,12 @@ suite("cli/migrate/lock-keys", (test) => {
       fc.oneof(fc.constant("*"), range),
       keys,
       (one, other, own, names) => {
-        const fences = [new LockKeys(one), new LockKeys(other)];
+        const fences = [new LockKeys(one), new LockKeys(other)] as const;
         let [kept, removed] = [[own], [] as string[]];
         for (const fence of fences) {
-          const parts = kept.map((glob) => fence.divide(glob));
-          kept = parts.flatMap((part) => part!.others);
-          removed = [...removed, ...parts.flatMap((part) => part!.locks)];
+          const parts = kept.map((glob) => present(fence.divide(glob), "it is a range"));
+          kept = parts.flatMap((part) => part.others);
+          removed = [...removed, ...parts.flatMap((part) => part.locks)];
         }
         for (const name of names) {
           const matches = (globs: string[]) => globs.some((glob) => matchesGlob(glob, name));
@@ -38,7 +39,7 @@ suite("cli/migrate/lock-keys", (test) => {
             [matches([own]) && !isLock, matches([own]) && isLock],
             name,
           );
-          assert.is(matches(fences[0]!.globs), fences[0]!.has(name), name);
+          assert.is(matches(fences[0].globs), fences[0].has(name), name);
         }
       },
     );
@@ -63,6 +64,12 @@ suite("cli/migrate/lock-keys", (test) => {
     for (const key of companions) assert.ok(keys.has(key), key);
     for (const key of ["jobs:1", "redisson_sc:{jobs2}", "lock-signal:b", "cache:order:7"])
       assert.not.ok(keys.has(key), key);
+    const tagged = new LockKeys(["{app}:lock:*", "{jobs}:ti*"]);
+    assert.equal(
+      ["{app}:cache:1", "{apple}", "{jobs}:weight"].map((key) => tagged.has(key)),
+      [false, false, true],
+    );
+    assert.equal(new LockKeys(["*"]).relayGlobs, ["*"]);
     assert.ok(keys.isShared("symfony_check_support_time"));
     for (const one of keys.prefixes)
       assert.is(keys.prefixes.filter((other) => one.startsWith(other)).length, 1);

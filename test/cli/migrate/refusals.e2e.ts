@@ -31,6 +31,7 @@ suite(
         await direct.call("CLIENT", "SETNAME", "nightly");
         assert.match(textOf(await app.call("SET", "mutex:1", 1)), /^NOPERM/);
         await redis.call("ACL", "SETUSER", "odd", "~*:cache");
+        await redis.call("SET", "{lock:1}:items", 1);
         await redis.call("XADD", "lock:stream", "*", "a", 1);
         const busy = setInterval(() => {
           void Promise.all([
@@ -48,11 +49,13 @@ suite(
           'denied the relay "mutex:1"',
           '"~*:cache"',
           "the type stream",
+          'cannot tell "{lock:1}:items"',
+          "add --rewrite-config",
         );
         assert.not.match(refused.stderr, "lock:b");
 
         await redis.pipeline([
-          ["DEL", "lock:stream"],
+          ["DEL", "lock:stream", "{lock:1}:items"],
           ["ACL", "DELUSER", "odd"],
         ]);
         expectExit(await act("prepare", "--match", "lock:*, mutex:*"), 0);
@@ -88,8 +91,8 @@ suite(
                 ).pipeline(keys.map((key) => ["ACL", "DRYRUN", user, "SET", key, 1]))
               ).map((reply) => reply === "OK");
             const web = await redis.call("ACL", "GETUSER", "web");
-            expectExit(await act("prepare", "--match", "lock:*"), 0);
-            expectExit(await act("move"), 0);
+            expectExit(await act("prepare", "--rewrite-config", "--match", "lock:*"), 0);
+            expectExit(await act("move", "--rewrite-config"), 0);
             await replica.whileStopped(async () => undefined);
             for (const each of [server, replica])
               assert.equal(
@@ -119,12 +122,30 @@ suite(
               "+@all",
               "tenant=cron",
             );
-            expectExit(await run("prepare", "cron", url, "--yes", "--match", "job"), 0);
             expectExit(
-              await run("move", "cron", url, "--yes", "--watch", "0", "--max-pause", "20s"),
+              await run("prepare", "cron", url, "--yes", "--match", "lo*"),
+              1,
+              "another tenant's migration",
+            );
+            expectExit(
+              await run("prepare", "cron", url, "--yes", "--rewrite-config", "--match", "job"),
               0,
             );
-            expectExit(await act("back"), 0);
+            expectExit(
+              await run(
+                "move",
+                "cron",
+                url,
+                "--yes",
+                "--rewrite-config",
+                "--watch",
+                "0",
+                "--max-pause",
+                "20s",
+              ),
+              0,
+            );
+            expectExit(await act("back", "--rewrite-config"), 0);
             for (const each of [server, replica])
               assert.equal(await verdicts(each, "default", "lock:1", "log", "job", "jobs"), [
                 true,
@@ -136,6 +157,32 @@ suite(
           },
         ),
       ));
+
+    test("a move that fails changes nothing, and none goes to a Redis that the agents cannot use", () =>
+      withSetup({}, async ({ server, redis, admin, connect, run, act }) => {
+        expectExit(await act("prepare", "--match", "lock:*"), 0);
+        const app = await connect();
+        await app.pipeline([
+          ["SET", "lock:a", 1],
+          ["SET", "lock:b", 1],
+        ]);
+        await taken(admin, "TENANT", "SET", "billing", "LOCKS", 1, "LEASE", 60_000);
+        expectExit(await act("move"), 1, "lock:", "The locks are in Redis. You can");
+        assert.equal(
+          [await redis.call("PERSIST", "lock:a"), await app.call("GET", "lock:b")],
+          [0, "1"],
+        );
+        await taken(admin, "TENANT", "SET", "billing", "LOCKS", 0, "LEASE", 0);
+
+        expectExit(await act("move"), 0, "Moved 2 keys");
+
+        await redis.call("CONFIG", "SET", "maxclients", 5);
+        expectExit(await act("back"), 1, "cannot use Redis", "The locks are in Paxlock");
+        await server.whileStopped(async () => {
+          expectExit(await run("finish", "billing", "--without-redis", "--yes"), 0, "is finished");
+        });
+        assert.is(await app.call("GET", "lock:b"), "1");
+      }));
 
     test("a managed Redis gets the rules printed and tested", () =>
       withSetup({ redis: { hasFile: false } }, async ({ server, redis, connect, run }) => {

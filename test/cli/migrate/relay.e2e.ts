@@ -129,8 +129,9 @@ suite(
           await Promise.all([watching.untilClosed(), queuing.untilClosed()]);
           assert.equal(await caching.push(), ["invalidate", null]);
           assert.is(await caching.call("GET", "lock:a"), null);
-          // The source sends one too, if it deletes its keys before the relay has left it.
-          if (caching.pendingPushes > 0) assert.equal(await caching.push(), ["invalidate", null]);
+          // Each group sends one too, if it deletes the keys before the relay has left.
+          while (caching.pendingPushes > 0)
+            assert.equal(await caching.push(), ["invalidate", null]);
           await (
             await connect()
           ).pipeline([

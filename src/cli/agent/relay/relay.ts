@@ -9,11 +9,12 @@ import {
 import { tlsFailure } from "../../connection/tls-failure.ts";
 import { RelayedConnection, type RelayPorts } from "./relayed-connection.ts";
 import { Scripts } from "./scripts.ts";
-import { SideWatch, type Side } from "./side-watch.ts";
+import { redisLogin } from "./servers.ts";
+import { SideWatch, type Side, type WatchPorts } from "./side-watch.ts";
 import type { Surroundings } from "./surroundings.ts";
-import { Upstream, type Receiver } from "./upstream.ts";
+import { accepted, Upstream, type Command, type Receiver } from "./upstream.ts";
 
-export class Relay implements RelayPorts {
+export class Relay implements RelayPorts, WatchPorts {
   readonly scripts = new Scripts();
   readonly surroundings: Surroundings;
   readonly #connections = new Set<RelayedConnection>();
@@ -26,9 +27,6 @@ export class Relay implements RelayPorts {
 
   /** Like `Agent.accept`. */
   accept(pipe: Pipe, port: number): PipeEvents {
-    const watches = [...this.#watches.values()];
-    if (watches.length > 0 && watches.every(({ side }) => side.phase === "done"))
-      return this.surroundings.agent.accept(pipe, port);
     const connection = new RelayedConnection(this, pipe, port);
     this.#connections.add(connection);
     return connection;
@@ -51,10 +49,19 @@ export class Relay implements RelayPorts {
   }
 
   watchOf(side: Side): SideWatch {
-    const watch =
-      this.#watches.get(side.tenant) ?? new SideWatch(side, (to) => this.openPaxlock(to, 0));
+    const watch = this.#watches.get(side.tenant) ?? new SideWatch(side, this);
     this.#watches.set(side.tenant, watch);
     return watch;
+  }
+
+  async testRedis(side: Side, login: Command | null): Promise<string> {
+    const redis = this.openRedis({ output: () => undefined, lost: () => undefined });
+    try {
+      accepted(await redis.ask(redisLogin(this.surroundings, side, login)));
+      return /^run_id:(\w+)/m.exec(await redis.ask(["INFO", "server"]))?.[1] ?? "unknown";
+    } finally {
+      redis.close();
+    }
   }
 
   openRedis(receiver: Receiver): Upstream {

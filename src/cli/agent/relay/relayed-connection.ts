@@ -25,7 +25,12 @@ const SLICE_MS: Readonly<Record<"usual" | "beforePause", Millis>> = {
   beforePause: 50,
 };
 
-const UNANSWERED_MAX = 1_000;
+/** Redis before 7.0.8 rounds a timeout of 1 ms down to 0, which means none. */
+const SLICE_MS_MIN: Millis = 10;
+
+/** A client that ends its input and waits for longer than this has probably timed out. */
+const PATIENCE_MS: Millis = 300;
+
 const BUFFERED_BYTES_MAX = 1024 * 1024;
 
 const LOGINS = /^(?:auth|hello)$/;
@@ -64,6 +69,7 @@ export class RelayedConnection implements PipeEvents, Follower {
   #state: "serving" | "blocked" | "paused" | "closed" = "serving";
   #transactionEndsAt: { readonly step: number; readonly ms: Millis } | null = null;
   #hasInputEnded = false;
+  #inputAtMs: Millis = 0;
   #isStopping = false;
   #wake = (): void => undefined;
 
@@ -78,6 +84,7 @@ export class RelayedConnection implements PipeEvents, Follower {
   }
 
   data({ buffer, byteOffset, length }: Uint8Array): void {
+    this.#inputAtMs = performance.now();
     this.#decoder.feed(Buffer.from(buffer, byteOffset, length));
     if (this.#decoder.bufferedBytes > BUFFERED_BYTES_MAX) this.#client.pause();
     this.#wake();
@@ -142,7 +149,7 @@ export class RelayedConnection implements PipeEvents, Follower {
     if (SPECIAL.test(name) || this.#watch === null || !this.#isOnItsSide || server === null)
       return this.#runSlowly(name, command);
     this.#pass(server, name, command);
-    return server.unanswered < UNANSWERED_MAX ? null : server.idle();
+    return server.isFull ? server.idle() : null;
   }
 
   #pass(server: Upstream, name: string, command: Command): void {
@@ -160,9 +167,14 @@ export class RelayedConnection implements PipeEvents, Follower {
     if (LOGINS.test(name) || (this.#watch === null && OPENINGS.test(name)))
       return this.#runOnPaxlock(name, command);
     this.#watch ??= await this.#identify();
-    if (BLOCKING.test(name) && !session.isInMulti) return this.#block(name, command);
     const server = await this.#follow(true);
-    if (name === "select") server.pass(["SELECT", String(this.#servers.databaseOf(server))]);
+    if (this.#hasInputEnded && performance.now() - this.#inputAtMs > PATIENCE_MS)
+      throw new RelayFailure(
+        "its client left while it waited for a server, so its requests were dropped",
+        true,
+      );
+    if (BLOCKING.test(name) && !session.isInMulti) await this.#block(name, command);
+    else if (name === "select") server.pass(["SELECT", String(this.#servers.databaseOf(server))]);
     else if (SUBSCRIPTIONS.test(name)) await this.#subscribe(server, name, command);
     else if (name !== "client" || session.isInMulti) this.#pass(server, name, command);
     else {
@@ -190,7 +202,7 @@ export class RelayedConnection implements PipeEvents, Follower {
     const side = await readSide(await this.#usePaxlock());
     if (this.#state === "closed") throw new RelayFailure("the client has left");
     const watch = this.#relay.watchOf(side);
-    watch.login = this.#session.login;
+    watch.useLogin(side.user, this.#session.login);
     watch.add(this);
     this.#servers.user = side.user;
     this.#watch = watch;
@@ -303,7 +315,7 @@ export class RelayedConnection implements PipeEvents, Follower {
       const { phase, owner } = (this.#watch as SideWatch).side;
       if (Number.isNaN(totalMs) || phase === "done") return this.#pass(server, name, command);
       const sliceMs = owner === "" ? SLICE_MS.usual : SLICE_MS.beforePause;
-      const leftMs = Math.max(1, Math.ceil(endMs - performance.now()));
+      const leftMs = Math.max(SLICE_MS_MIN, Math.ceil(endMs - performance.now()));
       const answered = server.ask(command.with(at, String(Math.min(leftMs, sliceMs) / 1_000)));
       this.#state = "blocked";
       if (this.#hasInputEnded) server.end();

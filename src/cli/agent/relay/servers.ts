@@ -97,8 +97,7 @@ export class Servers {
     const { login } = watch.side;
     const { surroundings } = this.#ports;
     const { db } = surroundings.redis();
-    const password = session.login?.at(-1) ?? surroundings.login()?.password ?? "";
-    const auth = ["AUTH", relayUser(login, db, this.user), password];
+    const auth = redisLogin(surroundings, { login, user: this.user }, session.login);
     return this.#get(
       login,
       () => this.#ports.openRedis(this.#receiver),
@@ -127,6 +126,16 @@ export class Servers {
     if (!entry.server.isOpen) throw new RelayFailure("the connection was closed");
     return entry.server;
   }
+}
+
+/** Returns the AUTH for Redis. `own` is the application's AUTH for Paxlock, or null if the agent logs in. */
+export function redisLogin(
+  surroundings: Surroundings,
+  { login, user }: Pick<Side, "login" | "user">,
+  own: Command | null,
+): Command {
+  const password = own?.at(-1) ?? surroundings.login()?.password ?? "";
+  return ["AUTH", relayUser(login, surroundings.redis().db, user), password];
 }
 
 async function restore(server: Upstream, opening: Command[], session: Session): Promise<void> {

@@ -14,6 +14,8 @@ import { accepted, RelayFailure, type Command, type Receiver, type Upstream } fr
 /** A message announces each change, but may be lost. */
 const POLL_MS: Readonly<Record<"idle" | "paused", Millis>> = { idle: 1_000, paused: 100 };
 
+const PROBLEM_BYTES_MAX = 120;
+
 /** The reply to TENANT SIDE. */
 export interface Side extends MigrationState {
   readonly tenant: string;
@@ -37,6 +39,12 @@ export function isSameStep(one?: Side | null, other?: Side | null): boolean {
   return one?.step === other?.step && one?.phase === other?.phase;
 }
 
+export interface WatchPorts {
+  openPaxlock(receiver: Receiver, port: number): Upstream;
+  /** Logs in to Redis, and returns its `run_id`. */
+  testRedis(side: Side, login: Command | null): Promise<string>;
+}
+
 export interface Follower {
   sideChanged(): void;
 }
@@ -45,9 +53,9 @@ export class SideWatch {
   /** The result of the latest read. */
   side: Side;
   /** The latest login that the cluster has accepted for this tenant. */
-  login: Command | null = null;
+  #login: { readonly user: string; readonly command: Command | null };
   usesLockCommands = false;
-  readonly #open: (receiver: Receiver) => Upstream;
+  readonly #ports: WatchPorts;
   readonly #id = randomUUID();
   readonly #followers = new Set<Follower>();
   /** The followers that have not yet paused. */
@@ -57,11 +65,18 @@ export class SideWatch {
   /** A read that has not been sent yet. */
   #nextRead: Promise<void> | null = null;
   #timer: NodeJS.Timeout | undefined;
+  /** The test of Redis for one step. */
+  #test = { step: 0, redis: "", problem: "" };
 
-  constructor(side: Side, open: (receiver: Receiver) => Upstream) {
+  constructor(side: Side, ports: WatchPorts) {
     this.side = side;
-    this.#open = open;
+    this.#ports = ports;
+    this.#login = { user: side.user, command: null };
     this.#poll();
+  }
+
+  useLogin(user: string, command: Command | null): void {
+    this.#login = { user, command };
   }
 
   add(follower: Follower): void {
@@ -109,9 +124,12 @@ export class SideWatch {
   }
 
   async #connect(): Promise<void> {
-    const paxlock = this.#open({ output: () => this.#poll(), lost: () => undefined });
+    const paxlock = this.#ports.openPaxlock(
+      { output: () => this.#poll(), lost: () => undefined },
+      0,
+    );
     this.#paxlock = paxlock;
-    const login = this.login === null ? [] : [this.login];
+    const login = this.#login.command === null ? [] : [this.#login.command];
     const commands = [...login, ["HELLO", "3"], ["SUBSCRIBE", MIGRATION_CHANNEL]];
     (await Promise.all(commands.map(async (command) => paxlock.ask(command)))).forEach(accepted);
   }
@@ -123,17 +141,34 @@ export class SideWatch {
       this.#busy = new Set(isPaused(side) ? this.#followers : []);
       for (const follower of this.#followers) follower.sideChanged();
     }
+    if (side.owner !== "" && side.login !== "" && !isPaused(side) && side.step !== this.#test.step)
+      void this.#testRedis(side);
+    this.#report();
+  }
+
+  /** A command must not move the locks to a Redis that the relay cannot use, or copy them from another one. */
+  async #testRedis(side: Side): Promise<void> {
+    const test = (this.#test = { step: side.step, redis: "", problem: "" });
+    try {
+      const { user, command } = this.#login;
+      test.redis = await this.#ports.testRedis({ ...side, user }, command);
+    } catch (thrown) {
+      test.problem = (thrown as Error).message.slice(0, PROBLEM_BYTES_MAX);
+    }
     this.#report();
   }
 
   #report(): void {
     const { side, usesLockCommands } = this;
     if (side.owner === "" || this.#busy.size > 0) return;
+    const isTested = this.#test.step === side.step;
     const report: RelayReport = {
       id: this.#id,
       host: hostname(),
       step: side.step,
       usesLockCommands,
+      redis: isTested ? this.#test.redis : "",
+      problem: isTested ? this.#test.problem : "",
     };
     this.#paxlock?.ask(["TENANT", "REPORT", JSON.stringify(report)]).catch(() => undefined);
   }

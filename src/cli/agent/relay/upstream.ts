@@ -27,8 +27,12 @@ interface Awaited {
   readonly reject: (failure: RelayFailure) => void;
 }
 
-const PUSHED = /^>\d\r\n\$\d+\r\n(?:[ps]?message|invalidate)\r\n/;
+/** Any RESP3 push but the reply to a command. */
+const PUSHED = /^>(?!\d+\r\n\$\d+\r\n[ps]?(?:un)?subscribe\r\n)/;
 const PUBLISHED = /^\*[34]\r\n\$\d\r\n[ps]?message\r\n/;
+
+const UNANSWERED_MAX = 1_000;
+const BUSY_BYTES_MAX = 4 * 1024 * 1024;
 
 export class Upstream {
   /** True in RESP2 while there are subscriptions. Otherwise a reply may look like a message. */
@@ -42,6 +46,8 @@ export class Upstream {
   readonly #onIdle: (() => void)[] = [];
   #unsent = "";
   #received = "";
+  /** The bytes that were sent since the connection was last idle. */
+  #busyBytes = 0;
   #problem: string | null = null;
 
   constructor(dial: (events: PipeEvents) => Pipe, receiver: Receiver) {
@@ -56,6 +62,11 @@ export class Upstream {
 
   get unanswered(): number {
     return this.#unanswered.length;
+  }
+
+  /** True if no further command should be sent before {@link idle}. */
+  get isFull(): boolean {
+    return this.unanswered >= UNANSWERED_MAX || this.#busyBytes >= BUSY_BYTES_MAX;
   }
 
   get isOpen(): boolean {
@@ -99,10 +110,12 @@ export class Upstream {
   }
 
   #send(command: Command, awaited: Awaited | null): void {
-    this.#unanswered.push(awaited);
+    if (this.#unanswered.push(awaited) === 1) this.#busyBytes = 0;
+    const before = this.#unsent.length;
     if (this.#unsent === "") queueMicrotask(() => this.#write());
     this.#unsent += `*${command.length}\r\n`;
     for (const text of command) this.#unsent += `$${text.length}\r\n${text}\r\n`;
+    this.#busyBytes += this.#unsent.length - before;
   }
 
   #write(): void {

@@ -140,10 +140,11 @@ function namesIn({ text, isPrefix }: KeyRange, template: string): KeyRange[] {
   }
   const [head = "", tail = ""] = template.split("<name>");
   if (!text.startsWith(head) && !head.startsWith(text)) return [];
-  // The prefix may extend beyond the name.
-  const [name = ""] =
-    tail === "" ? [text.slice(head.length)] : text.slice(head.length).split(tail.charAt(0));
-  return [{ text: name, isPrefix }];
+  const rest = text.slice(head.length);
+  const end = tail === "" ? -1 : rest.indexOf(tail.charAt(0));
+  if (end < 0) return [{ text: rest, isPrefix }];
+  // The prefix extends beyond the name.
+  return tail.startsWith(rest.slice(end)) ? [{ text: rest.slice(0, end), isPrefix: false }] : [];
 }
 
 function taggedNames(name: KeyRange): KeyRange[] {
