@@ -19,8 +19,7 @@ export const APP_COMMAND = {
   summary: "Creates an application's tenant, user and agent: paxlock app create billing.",
   needsPosix: true,
   does: "creates an application's tenant and user, and the files of its agent.",
-  usage:
-    "paxlock app create NAME [--agent-port port] [--tenant name] [--relay URL] [--dir directory]",
+  usage: "paxlock app create NAME [--agent-port port] [--tenant name] [--relay URL]",
   paragraphs: [
     `The user is called NAME, and so is the tenant unless you give --tenant. A new tenant gets the limits ${APP_LIMITS}, which TENANT SET changes. The user may not run FLUSHDB or FLUSHALL. The directory app-NAME has the password, the application's URL with that login, the agent's configuration and systemd units, and an install script. The agent uses the addresses and the CA that this command uses.`,
     "If the directory exists, it stays unchanged and a missing user gets its password, so you can repeat the command. An existing user is never changed.",

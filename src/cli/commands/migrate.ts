@@ -12,7 +12,7 @@ export const MIGRATE_COMMAND = {
   name: "migrate",
   summary: "Moves the locks of running applications from Redis, and back.",
   does: "moves the locks of running applications between Redis and a tenant.",
-  usage: "paxlock migrate prepare|move|back|finish TENANT URL, or paxlock migrate status TENANT",
+  usage: "paxlock migrate prepare|move|back|finish|status TENANT [URL]",
   paragraphs: [
     "The applications must lock through agents that relay to Redis, see --relay in paxlock help app. URL is the Redis master, with an administrator's login: redis://[user:password@]host[:port][/database], or rediss:// for TLS. The --source-* options apply to Redis, and the other connection options to Paxlock.",
     "prepare closes the empty tenant, and creates the relay's users in Redis. move denies the lock keys to all other users of Redis, pauses the agents, and copies the locks to Paxlock. back reverses that. finish deletes the lock keys from Redis, and rules out going back.",

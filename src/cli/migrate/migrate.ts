@@ -40,7 +40,9 @@ export async function migrate(argv: readonly string[]): Promise<void> {
     name === "" ||
     (url === undefined) !== (action === "status" || own.has("without-redis"))
   )
-    throw new UsageError(`usage: ${MIGRATE_COMMAND.usage}`);
+    throw new UsageError(
+      `usage: ${MIGRATE_COMMAND.usage}; only status and --without-redis take no URL`,
+    );
   for (const [option, actions] of Object.entries(ONLY_WITH))
     if (own.has(option) && !actions.includes(action))
       throw new UsageError(`--${option} is only for ${actions.join(" and ")}`);
