@@ -26,6 +26,13 @@ export function findKeys(spec: CommandSpec, args: readonly string[]): readonly F
   return found;
 }
 
+/** Returns the position of the key of a command that always has exactly one, and otherwise 0. */
+export function soleKeyIndex({ keySpecs = [] }: CommandSpec): number {
+  const [sole] = keySpecs;
+  if (sole === undefined || keySpecs.length > 1 || sole.flags.includes("not_key")) return 0;
+  return sole.find.kind === "range" && sole.find.last === 0 ? sole.begin : 0;
+}
+
 const INT32_MAX = 2 ** 31 - 1;
 const INT64_MAX = 2n ** 63n - 1n;
 

@@ -42,6 +42,13 @@ suite("commands/machine-commands", (test) => {
     assert.is(read.kind === "reply" && read.write, undefined);
   });
 
+  test("each call is checked against its own rules, whichever rules came before", () => {
+    const kinds = ["~* +@all", "~a +@all", "~* +@all", "", "~* +@all -hget", "~k +hget"].map(
+      (access) => machineCommands.parse(words("hget k f"), 2, FEATURE_LEVEL, access).kind,
+    );
+    assert.equal(kinds, ["operation", "reply", "operation", "reply", "reply", "operation"]);
+  });
+
   test("the error for an unknown command names it", () => {
     const text = "ERR Unknown Redis command called from script";
     assert.is(errorOf("XADD k 0"), `${text}: 'XADD'`);

@@ -43,6 +43,8 @@ const ALL_KEYS = "~*";
 interface Verdict {
   readonly isAllowed: boolean;
   readonly byFirstArgument: ReadonlyMap<string, boolean>;
+  /** True if the command is allowed whatever its arguments, keys and channels are. */
+  readonly allowsAnyCall: boolean;
 }
 
 export class Access implements SessionAccess {
@@ -52,6 +54,7 @@ export class Access implements SessionAccess {
   #others = false;
   /** The command rules, such as `+get`, `-config|set` or `+@read`. The last matching rule wins. */
   #commands: readonly string[] = [];
+  /** Every change of a rule clears it. */
   readonly #verdicts = new Map<CommandSpec, Verdict>();
   #text: string | null = null;
 
@@ -100,6 +103,7 @@ export class Access implements SessionAccess {
     const patterns = [...merged.values()];
     const all = patterns.find((pattern) => keyRule(pattern) === ALL_KEYS);
     this.#keys = all === undefined ? patterns : [all];
+    this.#verdicts.clear();
     this.#text = null;
   }
 
@@ -148,10 +152,10 @@ export class Access implements SessionAccess {
 
   /** Returns the reason why the command is denied, or null if it is allowed. The caller has checked the arity. */
   denial(spec: CommandSpec, args: readonly string[]): Denial | null {
+    if (this.#verdictOf(spec).allowsAnyCall) return null;
     if (!spec.flags.includes("no_auth") && !this.#mayCall(spec, args)) {
       return { reason: "command", object: spec.name };
     }
-    // An application's user is checked for every command, and may use all keys.
     if (!this.#hasAllKeys) {
       for (const { key, flags } of findKeys(spec, args) ?? []) {
         if (!this.#mayUse(key, flags)) return { reason: "key", object: key };
@@ -219,13 +223,17 @@ export class Access implements SessionAccess {
     return null;
   }
 
-  #mayCall(spec: CommandSpec, args: readonly string[]): boolean {
+  #verdictOf(spec: CommandSpec): Verdict {
     let verdict = this.#verdicts.get(spec);
     if (verdict === undefined) {
       verdict = this.#judge(spec);
       this.#verdicts.set(spec, verdict);
     }
-    const { isAllowed, byFirstArgument } = verdict;
+    return verdict;
+  }
+
+  #mayCall(spec: CommandSpec, args: readonly string[]): boolean {
+    const { isAllowed, byFirstArgument } = this.#verdictOf(spec);
     if (byFirstArgument.size === 0) return isAllowed;
     return byFirstArgument.get((args[1] ?? "").toLowerCase()) ?? isAllowed;
   }
@@ -247,7 +255,13 @@ export class Access implements SessionAccess {
         byFirstArgument.set(name.slice(spec.name.length + 1), rule.startsWith("+"));
       }
     }
-    return { isAllowed, byFirstArgument };
+    const allowsAnyCall =
+      isAllowed &&
+      byFirstArgument.size === 0 &&
+      this.#hasAllKeys &&
+      spec.revealedKeys === undefined &&
+      (spec.channels === undefined || this.#channels.includes("*"));
+    return { isAllowed, byFirstArgument, allowsAnyCall };
   }
 
   #mayReadAll(pattern: string): boolean {
@@ -312,8 +326,18 @@ const KNOWN_MAX = 1024;
 /** Caches parsed rules by their text, because every script of a user carries the same rules. */
 const KNOWN = new Map<string, Access>();
 
+/** A script asks once for each command that it calls. */
+const last = { text: "", access: Access.from("") };
+
 /** A cached {@link Access.from}. The caller must not modify the result. */
 export function accessOf(text: string): Access {
+  if (text !== last.text) last.access = knownAccess(text);
+  // V8 compares the same string faster than an equal one.
+  last.text = text;
+  return last.access;
+}
+
+function knownAccess(text: string): Access {
   let access = KNOWN.get(text);
   if (access !== undefined) return access;
   access = Access.from(text);

@@ -12,6 +12,9 @@ type Name = Pick<Item, "db" | "key">;
 
 const NO_NAMES: readonly Name[] = [];
 
+/** This many names are compared one by one. */
+const FEW_NAMES = 8;
+
 export class PlainKeys {
   readonly #host: { readonly level: number };
   readonly #watched = new CheckedNames();
@@ -49,7 +52,7 @@ export class PlainKeys {
   }
 }
 
-/** Most scripts read a key and set none, so the names are hashed only when they are searched. */
+/** Most scripts read a key and set none, so the names are hashed only when many are searched. */
 class CheckedNames {
   #pending: (number | string)[] = [];
   #names: NameSet | null = null;
@@ -60,7 +63,11 @@ class CheckedNames {
 
   has({ db, key }: Name): boolean {
     const pending = this.#pending;
-    if (pending.length === 0 && this.#names === null) return false;
+    if (pending.length <= 2 * FEW_NAMES && this.#names === null) {
+      for (let at = 0; at < pending.length; at += 2)
+        if (pending[at] === db && pending[at + 1] === key) return true;
+      return false;
+    }
     const names = (this.#names ??= new NameSet());
     for (let at = 0; at < pending.length; at += 2) names.add(`${pending[at]} ${pending[at + 1]}`);
     this.#pending = [];

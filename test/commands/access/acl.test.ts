@@ -1,6 +1,7 @@
 /** ACL users: replicated state, authentication and permission checks. */
 import * as fc from "fast-check";
 import * as assert from "uvu/assert";
+import { present } from "../../../src/base/assert.ts";
 import { USER_BYTES_MAX, USERS_MAX } from "../../../src/base/limits.ts";
 import type { MapReply, Reply } from "../../../src/base/reply.ts";
 import { Access, accessOf } from "../../../src/commands/access/access.ts";
@@ -158,6 +159,24 @@ suite("commands/acl", (test) => {
         }
       }),
     );
+  });
+
+  test("each change of a rule also applies to the commands that were checked before it", () => {
+    for (const [rules, call, reason] of [
+      ["resetkeys", "get k", "key"],
+      ["resetkeys %R~*", "del k", "key"],
+      ["resetkeys ~a*", "lock.list", "key"],
+      ["resetchannels &d", "publish c m", "channel"],
+      ["-@read", "get k", "command"],
+      ["-select +select|1", "select 2", "command"],
+    ] as const) {
+      const args = words(call);
+      const spec = present(commandNamed(args[0] ?? ""), call).spec;
+      const access = Access.from("~* &* +@all -flushall");
+      assert.is(access.denial(spec, args), null, call);
+      for (const rule of words(rules)) access.change(rule);
+      assert.is(access.denial(spec, args)?.reason, reason, call);
+    }
   });
 
   test("a native script skips permission checks only if all of its commands are allowed", () => {

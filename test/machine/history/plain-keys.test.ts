@@ -113,6 +113,18 @@ suite("machine/plain-keys", (test) => {
     assert.equal(recorded(["SET new a", "RENAMENX new k"]), ["granted k a"]);
   });
 
+  test("a check counts for its own key, however many keys a script reads", () => {
+    for (let count = 0; count < 20; count += 1) {
+      const reads = Array.from({ length: count }, (_, at) => `GET other${at}`);
+      for (const lines of [
+        ["GET k", ...reads],
+        [...reads, "SET j a", "GET k"],
+      ])
+        assert.equal(recorded([script(...lines, "SET k a")]), ["granted k a"], lines.join());
+      assert.equal(recorded([script(...reads, "SET k a")]), []);
+    }
+  });
+
   test("a check counts only within its script or transaction", () => {
     assert.equal(recorded([script("GET k"), script("SET k a")]), []);
     assert.equal(recorded([transaction(["k"], "SET j a"), "SET k a"]), []);
