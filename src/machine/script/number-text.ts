@@ -25,6 +25,8 @@ export function shortestText(value: number): string {
   if (Number.isNaN(value)) return NAN_TEXT;
   if (!Number.isFinite(value)) return value > 0 ? "inf" : "-inf";
   if (value === 0) return Object.is(value, -0) ? "-0" : "0";
+  // Scores are mostly timestamps. An integer needs an exponent only if it ends in many zeros.
+  if (Number.isSafeInteger(value) && value % 1e7 !== 0) return String(value);
   const sign = value < 0 ? "-" : "";
   const [mantissa = "", exponentText = ""] = Math.abs(value).toExponential().split("e");
   const digits = mantissa.replace(".", "");

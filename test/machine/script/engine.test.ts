@@ -133,6 +133,23 @@ suite(
       assert.match(JSON.stringify(runScript(engine, { body: "error()" }).reply), "ERR nil script:");
     });
 
+    test("strings of one length that follow each other at one address stay distinct", async () => {
+      const engine = await newEngine();
+      for (let length = 1; length < 40; length += 1) {
+        for (let at = 0; at < length; at += 1) {
+          const text = "a".repeat(at) + "\xff" + "a".repeat(length - at - 1);
+          assert.is(runScript(engine, { body: "return ARGV[1]", args: [text] }).reply, text);
+        }
+      }
+    });
+
+    test("an integer score has an exponent only from eight trailing zeros on", async () => {
+      const scores = [-3, 1755555555555, 12e6, 12e7, 12e8, -1e8];
+      const host = new RecordingHost([scores.map((value) => ({ kind: "double", value }) as const)]);
+      const { reply } = runScript(await newEngine(), { body: "return redis.call('x')" }, host);
+      assert.equal(reply, ["-3", "1755555555555", "12000000", "120000000", "1.2e+9", "-1e+8"]);
+    });
+
     test("numbers become arguments as in Redis 7.2", async () => {
       const engine = await newEngine();
       const host = new RecordingHost();
