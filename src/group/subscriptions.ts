@@ -48,6 +48,8 @@ export interface EventFilter<Kind extends EventKind = EventKind> {
    * other events. Report each name that is added later with {@link Subscriptions.want}.
    */
   readonly names?: () => Iterable<string> | null;
+  /** In the `publish` stage: returns false if the listener will pass this message to no client. Defaults to true. */
+  readonly mayPublish?: (message: EventOf<"message">) => boolean;
 }
 
 /** The tracking clients of this node that sent an entry's operations, indexed by the `operation` of a key event. */
@@ -175,6 +177,13 @@ export class Subscriptions {
         for (const { filter } of peers) yield filter;
       }
     }
+  }
+
+  /** False if no client of this node will receive the message. */
+  mayPublish(message: EventOf<"message">): boolean {
+    for (const { kinds, filter } of this.#stages.publish.withoutSubject)
+      if (kinds.includes("message") && filter.mayPublish?.(message) !== false) return true;
+    return false;
   }
 
   /** Keeps a new replica from repeating the events up to `index`, which have already come from another node. */

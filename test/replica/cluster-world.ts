@@ -49,6 +49,9 @@ import type { Divergence } from "../../src/group/agreement.ts";
 const LINK_MS = 1;
 const DISK_MS = 1;
 
+/** The only channel without a subscriber. */
+export const UNHEARD = "unheard";
+
 /** Drops tasks once its node is dead, and delays them while the node is frozen. */
 class NodeScheduler implements Scheduler {
   readonly #scheduler: ManualScheduler;
@@ -454,8 +457,10 @@ export class TestNode {
       clients: { host: "", ports: new Map([["plain", 7000 + this.id]]) },
       dataConnections: () => this.connections,
     });
-    core.events.subscribe({ kinds: ["message"], stage: "publish" }, (messages) => {
-      for (const { channel, message } of messages) this.published.push([channel, message]);
+    const mayPublish = ({ channel }: { readonly channel: string }): boolean => channel !== UNHEARD;
+    core.events.subscribe({ kinds: ["message"], stage: "publish", mayPublish }, (messages) => {
+      for (const { channel, message } of messages.filter(mayPublish))
+        this.published.push([channel, message]);
     });
     const initialMembers = this.#initialMembers;
     for (const group of recoverGroups({ ...parts, recovery, initialMembers })) core.addGroup(group);

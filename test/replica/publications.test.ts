@@ -1,17 +1,18 @@
 /** Each node delivers every message that a script publishes to its own subscribers, exactly once. */
 // runner: slow
 import * as assert from "uvu/assert";
-import type { EvalOperation } from "../../src/machine/operation.ts";
+import { present } from "../../src/base/assert.ts";
+import type { EvalOperation, Operation } from "../../src/machine/operation.ts";
 import { suite } from "../support/suite.ts";
 import type { TestNode } from "./cluster-world.ts";
-import { ClusterWorld } from "./cluster-world.ts";
+import { ClusterWorld, UNHEARD } from "./cluster-world.ts";
 import { setNx } from "./world.ts";
 import { LOCK_KINDS } from "../../src/machine/events.ts";
 
 const SHA = "s".repeat(40);
 
-function publish(message: string): EvalOperation {
-  const args = ["PUBLISH", "c", message];
+function publish(message: string, channel = "c"): EvalOperation {
+  const args = ["PUBLISH", channel, message];
   return { kind: "eval", db: 0, sha: SHA, body: "body", keys: [], args, readOnly: false };
 }
 
@@ -138,6 +139,26 @@ suite("replica/publications", (test) => {
       world.pass(1_000);
       assert.equal(heard(node), ["7"]);
     }
+  });
+
+  test("a message without a subscriber causes no disk write on a follower that the leader skips", () => {
+    const writesFor = (operation: (at: number) => Operation): number => {
+      const world = ClusterWorld.ready({ groups: 1 });
+      const leader = world.leader(0);
+      for (let at = 0; at < 6; at += 1) world.answered(leader.write(0, setNx(`w${at}`, "me")));
+      const spared = world.nodes.find(({ id }) => leader.group(0).paxos.spares(id));
+      const { disk } = present(spared, "one follower is skipped");
+      const before = disk.writes;
+      for (let at = 0; at < 20; at += 1) world.answered(leader.write(0, operation(at)));
+      return disk.writes - before;
+    };
+    const silent = writesFor((at) => setNx(`k${at}`, "me"));
+    const unheard = writesFor(() => publish("m", UNHEARD));
+    const delivered = writesFor(() => publish("m"));
+    assert.ok(
+      unheard <= silent + 1 && delivered >= 3 * unheard,
+      `${silent} ${unheard} ${delivered}`,
+    );
   });
 
   test("a follower that the leader skips for proposals does not repeat lock events after a kill", () => {

@@ -15,7 +15,7 @@ type PublishedKind = "message" | NotificationKind;
 
 type Subscribers = Pick<
   PubSub,
-  "deliver" | "deliverLogged" | "watch" | "channels" | "patterns" | "shardChannels"
+  "deliver" | "deliverLogged" | "mayReach" | "watch" | "channels" | "patterns" | "shardChannels"
 >;
 
 /** Returns the channel or key by which other nodes select the events for a subscription, or null if it may need any. */
@@ -46,7 +46,12 @@ export class EventMessages implements Audience {
   configure(letters: string): void {
     const kinds = ["message", ...notificationKinds(letters)] as const;
     this.#unsubscribe?.();
-    this.#filter = { kinds, stage: "publish", names: () => this.#names() };
+    this.#filter = {
+      kinds,
+      stage: "publish",
+      names: () => this.#names(),
+      mayPublish: (message) => this.#pubsub.mayReach(message),
+    };
     this.#unsubscribe = this.#source.subscribe(this.#filter, (events) => {
       const sent = new Map<number, number>();
       const notify = (channel: string, message: string): void => {

@@ -224,6 +224,11 @@ export class PubSub implements Subscriptions {
     return this.#start({ channel, message, sharded, skipsClusterPort }, late);
   }
 
+  /** False if the message cannot have a subscriber. Every pattern of its tenant counts as a match. */
+  mayReach(message: MessageEvent): boolean {
+    return this.#candidates(message) !== null;
+  }
+
   /** Like {@link deliver}, for the message of a script or transaction. */
   deliverLogged(origin: MessageEvent): void {
     const { channel, message, sharded } = origin;
@@ -270,12 +275,20 @@ export class PubSub implements Subscriptions {
 
   /** Returns null if the message cannot have a subscriber. */
   #fanOut(publication: Publication): FanOut | null {
-    const { channel, sharded = false } = publication;
+    const found = this.#candidates(publication);
+    if (found === null) return null;
+    const { direct, patterns } = found;
+    return new FanOut(publication, { direct, patterns, joins: this.#joins, drop: this.#drop });
+  }
+
+  #candidates({ channel, sharded = false }: Pick<Publication, "channel" | "sharded">): {
+    readonly direct: Listeners | undefined;
+    readonly patterns: Usage["patterns"] | undefined;
+  } | null {
     const direct = (sharded ? this.#shardChannels : this.#channels).get(channel);
     // No pattern matches a shard channel.
     const patterns = sharded ? undefined : this.#usage.get(ownerOf(channel))?.patterns;
-    if (direct === undefined && (patterns?.size ?? 0) === 0) return null;
-    return new FanOut(publication, { direct, patterns, joins: this.#joins, drop: this.#drop });
+    return direct === undefined && (patterns?.size ?? 0) === 0 ? null : { direct, patterns };
   }
 
   readonly #drop = (subscriber: Subscriber): void => {

@@ -50,7 +50,9 @@ export class MessageLog {
       const stored = (hosted?.progress.nextIndex ?? 1) - 1;
       this.#start.advanceThroughEntry(id, Math.max(startedIndex(summary), stored));
     }
-    core.events.subscribe({ kinds: ["message", "gap"], stage: "publish" }, (events) => {
+    // A replay starts at the subscriber's cursor, so it repeats nothing after a crash.
+    const mayPublish = (): boolean => false;
+    core.events.subscribe({ kinds: ["message", "gap"], stage: "publish", mayPublish }, (events) => {
       for (const event of events) {
         if (event.kind === "message") this.#keep(event);
         else {

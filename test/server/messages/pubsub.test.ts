@@ -6,6 +6,8 @@ import { PATTERNS_MAX, SUBSCRIPTIONS_BYTES_MAX } from "../../../src/base/limits.
 import type { Reply } from "../../../src/base/reply.ts";
 import type { SubscriptionPlan } from "../../../src/commands/plan.ts";
 import { matchesChannel } from "../../../src/commands/redis/pubsub.ts";
+import { Subscriptions } from "../../../src/group/subscriptions.ts";
+import { EventMessages } from "../../../src/server/messages/event-messages.ts";
 import type { Frame, Subscriber } from "../../../src/server/messages/subscriber.ts";
 import { PubSub } from "../../../src/server/messages/pubsub.ts";
 import { suite } from "../../support/suite.ts";
@@ -57,6 +59,27 @@ suite("server/pubsub", (test) => {
       ["unsubscribe", "nosuch", 3],
       ["unsubscribe", "a", 2],
     ]);
+  });
+
+  test("the replica learns whether a script's message may have a subscriber on this node", () => {
+    const [pubsub, table, one] = [new PubSub(), new Subscriptions(), new Listener()];
+    new EventMessages(table, pubsub, "").configure("");
+    const base = { kind: "message", group: 0, index: 1, position: 1, message: "m" } as const;
+    const verdicts = (): boolean[] =>
+      [false, true].map((sharded) => table.mayPublish({ ...base, channel: "c", sharded }));
+
+    change(pubsub, one, "subscribe", "other");
+    assert.equal(verdicts(), [false, false]);
+    for (const [verb, name, expected] of [
+      ["subscribe", "c", [true, false]],
+      ["ssubscribe", "c", [false, true]],
+      ["psubscribe", "c*", [true, false]],
+    ] as const) {
+      change(pubsub, one, verb, name);
+      assert.equal(verdicts(), expected, verb);
+      pubsub.leaveAll(one);
+      assert.equal(verdicts(), [false, false]);
+    }
   });
 
   test("a pattern that takes too many comparisons disconnects only its own subscribers", () => {
