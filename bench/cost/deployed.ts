@@ -31,7 +31,7 @@ export async function measureDeployedCost(run: CostRun): Promise<DeployedCost[]>
     lock: Load["lock"],
     reference: number | null,
   ) => {
-    const load: Load = { lock, at: "all", workers, ownConnections: true };
+    const load: Load = { lock, at: "all", workers, ownConnections: lock === "simple" };
     return { name, testbed, load, reference, samples: [] as Sample[] };
   };
   const cases = [

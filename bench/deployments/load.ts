@@ -65,15 +65,13 @@ export async function runLoad(
   const groups = isShared ? [targets] : targets.map((member) => [member]);
   // A team that leaves Redisson for etcd would use its `Mutex`, on one connection.
   const isMutex = load.lock === "Redisson" && system.client === "etcd";
-  const { lock, ownConnections = false }: Pick<Load, "lock" | "ownConnections"> = isMutex
-    ? { lock: "queued" }
-    : load;
+  const lock = isMutex ? "queued" : load.lock;
   const generators = groups.map((group, index) => {
     const args = [
       ...[`-system=${system.client}`, `-window=${seconds}s`, `-seed=${3 * seed + index}`],
       `-queued=${lock === "queued"}`,
       `-lua=${lock === "Lua"}`,
-      `-own-connections=${ownConnections}`,
+      `-own-connections=${load.ownConnections ?? false}`,
       ...(lock === "Redisson" || lock === "Lua"
         ? [`-replay=${present(recording, "Redisson has been recorded")}`]
         : []),

@@ -26,13 +26,12 @@ export type Load = {
   /** `Lua` is the Redisson lock with scripts that Paxlock does not recognise. For `Redisson`, etcd takes its `Mutex`. */
   readonly lock: "simple" | "queued" | "Redisson" | "Lua";
   readonly at: "all" | "leader" | "followers";
-  /** Gives each worker a connection. Otherwise, all requests to a server share one. */
+  /** Gives each worker a connection. Otherwise, all requests to a server share one, or Redisson's pool. */
   readonly ownConnections?: boolean;
 } & ({ readonly workers: number } | { readonly rate: number } | { readonly readRate: number });
 
-/** Redisson has a pool of connections, and sends one request at a time on each. */
 export function closedLoad(lock: Load["lock"], workers = 100): Load {
-  return { lock, at: "all", workers, ownConnections: lock === "Redisson" };
+  return { lock, at: "all", workers };
 }
 
 export interface Plan {

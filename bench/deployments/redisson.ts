@@ -20,39 +20,59 @@ type Command = readonly string[];
 export interface Recording {
   readonly setup: readonly Command[];
   readonly acquire: Command;
-  readonly release: readonly Command[];
+  readonly release: Command;
+  /** Follows the reply to `release`. `unlock()` does not wait for its reply. */
+  readonly cleanup: Command;
 }
 
-/** Returns the path of a {@link Recording} in JSON, which is kept until the libraries' versions change. */
+/** Returns the path of a {@link Recording} in JSON, which is kept until the libraries or the recorder change. */
 export async function recordRedisson(): Promise<string> {
-  const hash = createHash("sha1").update(readFileSync(POM)).update(readFileSync(SOURCE));
+  const hash = createHash("sha1");
+  for (const file of [POM, SOURCE, new URL(import.meta.url)]) hash.update(readFileSync(file));
   const path = join(JAVA_CACHE, `redisson-${hash.digest("hex")}.json`);
   if (!existsSync(path)) writeFileSync(path, JSON.stringify(recordingOf(await captureCommands())));
   return path;
 }
 
-function recordingOf(commands: readonly Command[]): Recording {
+/** `commands` must have one pair on `key`. */
+export function recordingOf(commands: readonly Command[], key = KEY): Recording {
   const generalize = (word: string): string =>
-    word.replace(/:[\da-f]{32}$/, ":<request>").replace(/^([\da-f-]{36}):\d+$/, "$1:<thread>");
-  const [acquire, ...release] = commands
-    .filter((words) => words.some((word) => word.includes(KEY)))
+    word
+      .replace(key, KEY)
+      .replace(/:[\da-f]{32}$/, ":<request>")
+      .replace(/^([\da-f-]{36}):\d+$/, "$1:<thread>");
+  const [acquire, release, cleanup, ...others] = commands
+    .filter((words) => words.some((word) => word.includes(key)))
     .map((words) => words.map(generalize));
-  if (acquire === undefined || release.length === 0)
-    throw new Error(`Redisson sent no lock/unlock pair: ${JSON.stringify(commands)}`);
-  return { setup: commands.filter(([name]) => name === "SCRIPT"), acquire, release };
+  if (acquire === undefined || release === undefined || cleanup?.[0] !== "DEL" || others.length > 0)
+    throw new Error(`Redisson did not send two scripts and a DEL: ${JSON.stringify(commands)}`);
+  return { setup: commands.filter(([name]) => name === "SCRIPT"), acquire, release, cleanup };
 }
 
+/**
+ * The proxy withholds the first pair's DEL until the second pair begins. The program would therefore fail with a timeout
+ * if `unlock()` waited for that reply.
+ */
 async function captureCommands(): Promise<Command[]> {
   const { command, args } = await buildJava(SOURCE);
   const commands: Command[] = [];
+  let beginSecondPair = (): void => undefined;
+  const secondPair = new Promise<void>((resolve) => (beginSecondPair = resolve));
+  async function* record(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+    const reader = new Resp3Reader();
+    for await (const chunk of chunks) {
+      for (const { value } of reader.read(chunk.toString("latin1"))) {
+        const words = value as string[];
+        commands.push(words);
+        if (words.includes(KEY)) beginSecondPair();
+        if (words[0] === "DEL") await secondPair;
+      }
+      yield chunk;
+    }
+  }
   await withPaxlock({}, async (node) => {
     const proxy = createServer((socket) => {
-      const reader = new Resp3Reader();
-      socket.on("data", (chunk) => {
-        for (const { value } of reader.read(chunk.toString("latin1")))
-          commands.push(value as string[]);
-      });
-      pipeline(socket, connect(node.port, "127.0.0.1"), socket, () => undefined);
+      pipeline(socket, record, connect(node.port, "127.0.0.1"), socket, () => undefined);
     }).listen(0, "127.0.0.1");
     await once(proxy, "listening");
     const { port } = proxy.address() as AddressInfo;

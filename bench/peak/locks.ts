@@ -58,7 +58,7 @@ export const LOCKS = {
 export type LockName = keyof typeof LOCKS;
 
 /** No key is used twice, so one thread ID and one request ID are enough. */
-export function redissonLock({ setup, acquire, release }: Recording): Lock {
+export function redissonLock({ setup, acquire, release, cleanup }: Recording): Lock {
   const replay = (words: readonly string[]) => {
     const fixed = words.map((word) =>
       word.replace("<thread>", "1").replace("<request>", "0".repeat(32)),
@@ -69,7 +69,7 @@ export function redissonLock({ setup, acquire, release }: Recording): Lock {
     scripts: setup.map(([, , body = ""]) => body),
     acquire: replay(acquire),
     granted: "$-1",
-    release: release.map(replay),
+    release: [release, cleanup].map(replay),
   };
 }
 

@@ -4,8 +4,11 @@ import * as assert from "uvu/assert";
 import { deployedCostTable, summarizeCosts } from "../../bench/cost/deployed-results.ts";
 import type { Sample } from "../../bench/deployments/load.ts";
 import { planError, readPlan } from "../../bench/deployments/plan.ts";
+import { recordingOf } from "../../bench/deployments/redisson.ts";
 import { deploymentsText, loadName, summarizeSamples } from "../../bench/deployments/results.ts";
 import { isTrendFlat } from "../../bench/peers/warm-up.ts";
+import { readRecordings } from "../corpus/recording.ts";
+import { requestsOf } from "../corpus/replay.ts";
 import { suite } from "../support/suite.ts";
 
 function sample(arrived: number, completed = arrived, succeeded = arrived): Sample {
@@ -70,6 +73,22 @@ suite("bench/deployments", (test) => {
       stages.flatMap(({ loads }) => loads.map(loadName)),
       ["queued lock, 500 workers"],
     );
+  });
+
+  test("the replay has the commands that Redisson sends to Redis for one pair", () => {
+    const steps = readRecordings().find(({ name }) => name === "redisson-lock")?.steps ?? [];
+    const pair = steps.filter(({ verb, hasSucceeded }) => verb !== "start" && hasSucceeded);
+    const commands = requestsOf(pair.slice(2, 4).flatMap(({ lines }) => lines));
+    const { acquire, release, cleanup } = recordingOf(
+      commands.map(({ args }) => args),
+      "order:2",
+    );
+    const latch = "redisson_unlock_latch:{<key>}:<request>";
+    assert.equal(acquire.slice(2, 4), ["1", "<key>"]);
+    assert.equal(release.slice(2, 6), ["3", "<key>", "redisson_lock__channel:{<key>}", latch]);
+    assert.equal(cleanup, ["DEL", latch]);
+    assert.match(acquire.at(-1) ?? "", /:<thread>$/);
+    assert.is(release[8], acquire.at(-1));
   });
 
   test("the closed loop runs only on one machine", () => {

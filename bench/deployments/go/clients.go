@@ -36,7 +36,7 @@ var (
 // Requests have no deadline, which would cost each of them a timer.
 var ctx = context.Background()
 
-// A locker acquires a free lock over one connection. It is safe for concurrent use with distinct keys.
+// A locker acquires a free lock from one server. It is safe for concurrent use with distinct keys.
 // The unlock function is valid only without an error.
 type locker func(key string) (unlock func() error, err error)
 
@@ -75,15 +75,22 @@ func released(reply rueidis.RedisResult) error {
 	return err
 }
 
-func connectPaxlock(address string, kind requestKind) (locker, error) {
-	client, err := rueidis.NewClient(rueidis.ClientOption{
+func dial(address string, isShared bool) (rueidis.Client, error) {
+	return rueidis.NewClient(rueidis.ClientOption{
 		InitAddress:       []string{address},
 		ForceSingleClient: true,
 		PipelineMultiplex: -1, // One connection, as the other clients have.
-		AlwaysPipelining:  !*ownConnections,
+		AlwaysPipelining:  isShared,
 		DisableCache:      true,
 		DisableRetry:      true,
 	})
+}
+
+func connectPaxlock(address string, kind requestKind) (locker, error) {
+	if *recordingPath != "" && kind != read {
+		return replay(address, *recordingPath)
+	}
+	client, err := dial(address, !*ownConnections)
 	if err != nil {
 		return nil, err
 	}
@@ -91,9 +98,6 @@ func connectPaxlock(address string, kind requestKind) (locker, error) {
 		return func(key string) (func() error, error) {
 			return noUnlock, client.Do(ctx, client.B().Exists().Key(key).Build()).Error()
 		}, nil
-	}
-	if *recordingPath != "" {
-		return replay(client, *recordingPath)
 	}
 	if kind == queuedLock {
 		leaseMs := strconv.FormatInt(lease.Milliseconds(), 10)
