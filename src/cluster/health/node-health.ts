@@ -16,6 +16,9 @@ const NORMAL_MAX: Vitals = { disk: 100, cpu: 20, link: 500, lag: 1_000 };
 /** A value is a fault only if it is this many times that of a majority of the nodes. */
 const OUTLIER_FACTOR = 4;
 
+/** A node that uses this percentage of a core may only have reached a CPU quota, as the next leader would. */
+const WORKING_PERCENT = 20;
+
 /** One sample covers at most this share of `healthMs`, so that a single pause changes nothing. */
 const SAMPLE_SHARE_MAX = 1 / 4;
 
@@ -138,6 +141,7 @@ export class NodeHealth {
     const isCutOff = this.#sources.isCutOffFromLeader();
     const isOutlier = (cause: HealthCause): boolean =>
       own[cause] > NORMAL_MAX[cause] &&
+      (cause !== "cpu" || this.#meter.usedPercent < WORKING_PERCENT) &&
       this.#holdsForMajorities((peer) => OUTLIER_FACTOR * peer[cause] < own[cause]);
     for (const { cause, fault } of this.#causes) {
       const isFaulty =

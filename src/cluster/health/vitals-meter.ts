@@ -4,6 +4,9 @@ import type { HealthReport, Vitals } from "../../group/health-report.ts";
 import type { HostedGroup } from "../../group/hosted-group.ts";
 import type { NodeContext } from "../../router/node-context.ts";
 
+/** The average usage follows a change this much faster than the stall time, which the same work may cause. */
+const USAGE_SPEED = 3;
+
 /** The measurements that need other parts of the node. */
 export interface HealthSources {
   readonly disk: { readonly commitMs: Millis; commitNow(): void };
@@ -30,6 +33,8 @@ interface LagMark {
 export class VitalsMeter {
   /** True if a replica had not applied at the latest sample what was committed at the one before. */
   hasBacklog = false;
+  /** The percentage of a core that the process has recently used. */
+  usedPercent = 0;
   readonly #context: NodeContext;
   readonly #sources: HealthSources;
   readonly #reportMs: Millis;
@@ -50,7 +55,9 @@ export class VitalsMeter {
   sample(nowMs: Millis, elapsedMs: Millis, weight: number): Vitals {
     this.#sampledMs = nowMs;
     this.#sampleBacklog();
-    this.#stalledPercent += weight * (this.#stallSince(elapsedMs) - this.#stalledPercent);
+    const { stalled, used } = this.#cpuPercentsSince(elapsedMs);
+    this.#stalledPercent += weight * (stalled - this.#stalledPercent);
+    this.usedPercent += Math.min(1, USAGE_SPEED * weight) * (used - this.usedPercent);
     return {
       disk: this.#sources.disk.commitMs,
       cpu: this.#stalledPercent,
@@ -114,14 +121,15 @@ export class VitalsMeter {
   }
 
   /** Ticks that are late because of the node's own work do not count: that work would delay any other node too. */
-  #stallSince(elapsedMs: Millis): number {
+  #cpuPercentsSince(elapsedMs: Millis): { readonly stalled: number; readonly used: number } {
     const { tick, timings } = this.#context;
     const last = this.#last;
     const cpuMs = this.#sources.cpuMs();
     this.#last = { tick, cpuMs };
-    if (last === null) return 0;
+    if (last === null) return { stalled: 0, used: 0 };
     const lateMs = elapsedMs - (tick - last.tick) * timings.tickMs;
-    return (100 * Math.max(0, lateMs - (cpuMs - last.cpuMs))) / elapsedMs;
+    const used = (100 * (cpuMs - last.cpuMs)) / elapsedMs;
+    return { stalled: Math.max(0, (100 * lateMs) / elapsedMs - used), used };
   }
 
   #sampleBacklog(): void {

@@ -166,6 +166,16 @@ suite(
       }
     });
 
+    test("a leader stays if its work uses up a CPU quota that the next leader would have too", () => {
+      const scene = new Scene();
+      for (const id of [1, 2, 3]) scene.world.node(id).cpuShare = 0.25;
+      for (let round = 0; round < 10; round += 1) {
+        const leader = scene.leaders.at(-1) ?? 1;
+        scene.starve([leader], 300, 2_000);
+      }
+      assert.equal([scene.blamed, scene.leaders], [[], [1]]);
+    });
+
     test("a leader that is busy with its own work stays", () => {
       const scene = new Scene();
       scene.world.node(1).cpuShare = 1;
