@@ -1,6 +1,7 @@
 /** The deployment that `paxlock init` and `paxlock app create` generate: TLS on all links, a tenant and agents. */
 import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { present } from "../../src/base/assert.ts";
 import { AgentProcess } from "../../test/support/agent-process.ts";
 import { paxlockCommand } from "../../test/support/paxlock-process.ts";
@@ -17,6 +18,10 @@ import { outputOf } from "../program-output.ts";
 
 const IDLE_LISTENERS = ["--sentinel-port", "--cluster-port", "--https-port"];
 
+/** An agent measures the distances of its nodes in its first second. */
+const CHOOSING_MS = 1_500;
+const STARTS_MAX = 40;
+
 const fileOf = (member: Member, ...path: string[]): string =>
   join(dirname(member.directory), ...path);
 const urlOf = ({ host, clientPort }: Member): string => `rediss://${host}:${clientPort}`;
@@ -24,14 +29,17 @@ const urlOf = ({ host, clientPort }: Member): string => `rediss://${host}:${clie
 /**
  * Agents on separate hosts choose their nodes. On one host, all nodes are equally near, and a free choice would forward
  * a different share of the requests in each run. Each agent is therefore pinned to one node, unless `alwaysChoose` is set.
+ * `placement` names the node that each agent must choose at first, and keeps it free to switch.
  * `root` selects the build of another commit. `tenants` names the tenant of each agent, and may add further agents.
  */
 export function generatedDeployment({
   alwaysChoose = false,
+  placement,
   root,
   tenants = ["shop", "shop", "shop"],
 }: {
   readonly alwaysChoose?: boolean;
+  readonly placement?: readonly number[];
   readonly root?: URL;
   readonly tenants?: readonly string[];
 } = {}): Servers {
@@ -65,13 +73,13 @@ export function generatedDeployment({
         const create = paxlock(["app", "create", tenant, ...admin], directory);
         await outputOf(onHostOf(present(all[0], "there is a member"), create));
       }
-      const agents: AgentProcess[] = [];
+      const agents: Promise<AgentProcess>[] = [];
       for (const [index, tenant] of tenants.entries()) {
         const member = present(all[index % all.length], "there is a member");
         // An agent stores its state in the directory of its configuration.
         const file = join(directory, `agent-${index + 1}`, "agent.conf");
         cpSync(join(directory, `app-${tenant}`), dirname(file), { recursive: true });
-        const chooses = alwaysChoose || member.host !== LOOPBACK;
+        const chooses = alwaysChoose || placement !== undefined || member.host !== LOOPBACK;
         if (!chooses)
           writeFileSync(
             file,
@@ -85,13 +93,26 @@ export function generatedDeployment({
           args,
           ...(root && { root }),
         };
-        agents.push(
-          new AgentProcess(options, await freePort(), (launch) => onHostOf(member, launch)),
-        );
+        const start = async (): Promise<AgentProcess> =>
+          new AgentProcess(options, await freePort(), (launch) => onHostOf(member, launch));
+        const wanted = all.find(({ id }) => id === placement?.[index]);
+        agents.push(wanted === undefined ? start() : startAt(wanted, start));
       }
-      return agents;
+      return Promise.all(agents);
     },
   };
+}
+
+/** An agent draws its order of equally near nodes when it starts, so it is restarted until it prefers `member`. */
+async function startAt(member: Member, start: () => Promise<AgentProcess>): Promise<AgentProcess> {
+  for (let attempt = 0; attempt < STARTS_MAX; attempt += 1) {
+    const agent = await start();
+    await agent.until(() => agent.nodePort);
+    await sleep(CHOOSING_MS);
+    if (agent.nodePort === member.clientPort) return agent;
+    await agent.end("SIGTERM");
+  }
+  throw new Error(`no agent has chosen node ${member.id}`);
 }
 
 async function callAsAdmin(member: Member, ...words: readonly string[]) {

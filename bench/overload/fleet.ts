@@ -21,6 +21,8 @@ const FULL = {
   periodMs: 15_000,
   recoveryMs: 5_000,
   holders: 9,
+  /** The node of each agent. The first carries the holders and uses the leader, which is later killed. */
+  placement: [1, 2, 3, 2],
 };
 const SHORT: typeof FULL = {
   connections: 30,
@@ -31,6 +33,7 @@ const SHORT: typeof FULL = {
   periodMs: 500,
   recoveryMs: 200,
   holders: 1,
+  placement: [],
 };
 
 /** The offered loads, as multiples of the capacity. */
@@ -44,7 +47,7 @@ export async function measureFleet(run: CapacityRun): Promise<FleetReport> {
   const { connections, share, periodMs, recoveryMs } = shape;
   await using holders = await Holders.install();
   const tenants = ["shop", "shop", "shop", "mail"];
-  const servers = generatedDeployment({ alwaysChoose: true, tenants });
+  const servers = generatedDeployment({ placement: shape.placement, tenants });
   await using testbed = new Testbed(servers, run.directory, NO_INSTRUMENTS);
   await testbed.startAll();
   const { agents, members } = testbed;

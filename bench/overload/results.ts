@@ -87,7 +87,7 @@ export function fleetTable(report: FleetReport | null): Table {
   const { connections, share, nodes, orphans, periods, holders } = report;
   const grants = holders.reduce((sum, { counts }) => sum + counts.granted, 0);
   return {
-    caption: `The flood has ${thousands(connections)} connections, whose agents chose ${nodes} of the nodes. Each node has ${100 * share}% of a core. The killed node served ${orphans} of the agents. The holders had ${thousands(grants)} grants. A failure is a lost lock, or a failed renewal or release.`,
+    caption: `The flood has ${thousands(connections)} connections, whose agents used ${nodes} of the nodes. Each node has ${100 * share}% of a core. The killed node served ${orphans} of the agents. The holders had ${thousands(grants)} grants. A failure is a lost lock, or a failed renewal or release.`,
     head: [
       ...["period", "offered", "locks/s", "p99 of all replies, ms", "errors"],
       ...[
