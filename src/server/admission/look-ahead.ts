@@ -23,6 +23,12 @@ const TIME_PART = { alone: 1 / 5, shared: 1 / 25 };
 /** A connection's turn ends after this many arguments and lookups, or after it has previewed a script. */
 const TURN_WORK = 512;
 
+/**
+ * A preview is expensive, so a lease that needs no extension for `distantMs` is skipped. Its command is read again if it
+ * still waits after `rereadMs`. Otherwise a flood's releases would use up the time before an urgent renewal is found.
+ */
+const SKIP = { distantMs: 10_000, rereadMs: 5_000 };
+
 /** A tenant's input is not read further while the node keeps this many of its claims. */
 const CLAIMS_MAX = 65_536;
 
@@ -60,6 +66,8 @@ interface Watch {
   /** The input offset through which commands have been read ahead, and the setting of the next one. */
   readThrough: number;
   setting: Setting;
+  /** When to read all waiting input again, because a command was skipped. */
+  rereadAtMs: Millis;
   /** By key. */
   readonly claims: Map<string, WaitingClaim>;
 }
@@ -86,6 +94,7 @@ export class LookAhead {
         receivedBytes: 0,
         readThrough: 0,
         setting: "present",
+        rereadAtMs: Infinity,
         claims: new Map(),
       });
     this.#schedule();
@@ -108,6 +117,11 @@ export class LookAhead {
       const { waitingFrom, unparsedBytes } = input;
       const isLate = (waitingFrom ?? Infinity) < watch.receivedBytes;
       watch.receivedBytes = session.inputBytes;
+      if (watch.rereadAtMs <= sinceMs) {
+        input.stopPeeking();
+        watch.readThrough = 0;
+        watch.rereadAtMs = Infinity;
+      }
       // An extension would abort the transaction that follows a WATCH.
       if (
         isLate &&
@@ -195,11 +209,16 @@ export class LookAhead {
     if (claim === null) return args.length;
     const { keys, owners } = claim;
     const work = args.length + keys.length * owners.length;
-    const held = keys.filter((key) => this.#dueAtMs(db, key, owners) !== null);
+    const duesAtMs = keys.map((key) => this.#dueAtMs(db, key, owners));
+    const held = keys.filter((_, index) => duesAtMs[index] !== null);
     if (held.length === 0) return work;
+    const nowMs = this.#node.clock.monotonicMs();
+    if (duesAtMs.every((dueAtMs) => (dueAtMs ?? Infinity) > nowMs + SKIP.distantMs)) {
+      watch.rereadAtMs = Math.min(watch.rereadAtMs, nowMs + SKIP.rereadMs);
+      return work;
+    }
     const operation = operationOf(args, session, (sha) => this.#node.scripts.body(sha));
     if (operation === null) return work;
-    const nowMs = this.#node.clock.monotonicMs();
     const leases = this.#leasesKeptBy(operation, db, held);
     for (const key of held) {
       const leaseMs = leases.get(key);

@@ -1,6 +1,7 @@
 /** Holders whose commands wait behind their own pipelines, on three real nodes in virtual time. */
 // runner: slow
 import * as assert from "uvu/assert";
+import { present } from "../../../src/base/assert.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
 import { EXTENSION_MS } from "../../../src/machine/locks/lease-extension.ts";
 import { redlock } from "../../../src/machine/script/libraries/redlock.ts";
@@ -122,6 +123,26 @@ suite("server/admission/look-ahead", (test) => {
       }
     });
   }
+
+  test("a renewal with a long lease left is previewed only if it keeps waiting", () => {
+    const scene = new Scene();
+    const holder = scene.connect(3);
+    scene.hold(holder, scene.fleet.connect(2), { leaseMs: 12_000, marginMs: 11_900 });
+    const core = scene.fleet.core(3);
+    const replica = present(core.group(core.routes.groupOf(0, "{a}")).hosted, "it has a replica");
+    const preview = replica.leasesKeptBy.bind(replica);
+    let firstMs = Infinity;
+    replica.leasesKeptBy = (operation) => {
+      firstMs = Math.min(firstMs, scene.nowMs);
+      return preview(operation);
+    };
+    const sentMs = scene.nowMs;
+    const backlog = [USE_LOCKS, ...repeat(760, "MULTI", "INCR {b}n", "EXEC")];
+    const replies = scene.run(holder, [...backlog, words(`SET {a} ${ME} IFEQ ${ME} PX 30000`)]);
+
+    assert.is(replies.at(-1), "OK");
+    assert.ok(firstMs - sentMs > 4_000, `previewed after ${firstMs - sentMs} ms`);
+  });
 
   for (const [name, [command, reply]] of Object.entries(UPKEEP)) {
     test(`${name} finds the lock still held after its wait`, () => {
@@ -340,7 +361,7 @@ suite("server/admission/look-ahead", (test) => {
       .core(1)
       .group(scene.fleet.core(1).routes.groupOf(0, "{a}")).summary;
     assert.is.not(leader, 3, "a failover would extend the lease too");
-    holder.send([...repeat(600, "MULTI", "INCR {b}n", "EXEC"), RENEW], () => undefined);
+    holder.send([...repeat(760, "MULTI", "INCR {b}n", "EXEC"), RENEW], () => undefined);
     scene.fleet.pass(300);
     scene.fleet.inject("power-loss", 3, 60_000);
     scene.fleet.pass(2 * EXTENSION_MS.most);
