@@ -46,9 +46,9 @@ export class Flow implements FlowStatistics {
     this.#startedAtMs = Math.max(nowMs, this.#startedAtMs);
   }
 
-  /** True if a further command would reach the age limit before its turn. */
+  /** True if a further command would wait for over half of the age limit. Releases that overtake it take the rest. */
   isFull(nowMs: Millis): boolean {
-    return this.queued > Math.max(this.#startedBefore(nowMs), 2 * DEEP_PIPELINES_MAX);
+    return this.queued > Math.max(this.#startedBefore(nowMs) / 2, 2 * DEEP_PIPELINES_MAX);
   }
 
   #startedBefore(nowMs: Millis): number {
