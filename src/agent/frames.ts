@@ -518,9 +518,13 @@ export function isGoodbye(body: Uint8Array): boolean {
   return body[0] === CODES["report-withdrawn"];
 }
 
-/** Returns the stream that a frame opens or gives input to, without decoding the rest. Null for other frames. */
+export function isOpening(body: Uint8Array): boolean {
+  return body[0] === CODES.open;
+}
+
+/** Returns the stream that a frame opens, feeds or restamps, without decoding the rest. Null for other frames. */
 export function fedStreamOf(body: Uint8Array): number | null {
-  if (body[0] !== CODES.data && body[0] !== CODES.open) return null;
+  if (body[0] !== CODES.data && body[0] !== CODES.open && body[0] !== CODES.restamp) return null;
   const reader = new ByteReader(body);
   reader.u8();
   return reader.varint();

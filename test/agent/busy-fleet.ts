@@ -17,8 +17,8 @@ const SLOW: Costs = { open: 1, login: 1, read: 0.3, start: 1, apply: 0.1 };
 
 const CONNECTIONS = { flood: 1_500, holders: 5 };
 
-/** A renewal waits for the switch from a frozen node, and then for the resumption of all other streams. */
-const LEASE = { ms: 10_000, renewalMs: 500 };
+/** A lease outlasts the switch from a frozen node, but not also the resumption of all other streams. */
+const LEASE = { ms: 4_000, renewalMs: 500 };
 
 /** The longest time that the other tenant may go without a lock, and what the failure of a leader adds to it. */
 const GAP_MS_MAX = { usual: 2_000, election: 1_500 };

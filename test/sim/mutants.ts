@@ -2335,6 +2335,13 @@ export const MUTANTS: readonly Mutant[] = [
     scenario: { file: "agent/slow-nodes.long.ts", title: "killed under load" },
   },
   {
+    title: "a holder waits behind all other streams of its link",
+    file: "server/streams/link-backlog.ts",
+    find: "if (this.behindMs > 0) this.#findUrgent();",
+    replace: "",
+    scenario: { file: "agent/slow-nodes.long.ts", title: "freezes under load" },
+  },
+  {
     title: "an agent returns to its preferred node under load",
     file: "agent/return.ts",
     find: "this.hasDelays && working.some(isBusy)",

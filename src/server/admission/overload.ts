@@ -27,6 +27,12 @@ export const DEEP_PIPELINES_MAX = 32;
 /** Input that arrives within this time is one part, which counts from its first byte. */
 export const PART_MS: Millis = WAIT_MS_MAX / 2;
 
+/**
+ * The share of a link's overdue input that may still use any room, and the age by which that share has fallen to zero.
+ * Clients that retry at once keep a link behind for ever, so refusing all of it would serve nobody.
+ */
+const SPARED = { share: 1 / 4, untilMs: 2 * STANDING_MS };
+
 /** The input of one connection that has waited too long. */
 export interface OverdueInput {
   /** The offset at which it ends. */
@@ -46,6 +52,7 @@ class Backlog {
   overloadedUntilMs = -Infinity;
   #clockMs: Millis = 0;
   #startedAtMs: Millis = 0;
+  #sparedCredit = 0;
 
   clock(nowMs: Millis): Millis {
     return this.#clockMs + Math.min(Math.max(0, nowMs - this.#startedAtMs), WAIT_MS_MAX);
@@ -58,6 +65,14 @@ class Backlog {
     for (const sinceMs of this.connections.values())
       if (++count > DEEP_PIPELINES_MAX) return this.clock(nowMs) - sinceMs >= WAIT_MS_MAX;
     return false;
+  }
+
+  /** Returns true for the {@link SPARED} share of its calls. */
+  spares(ageMs: Millis): boolean {
+    this.#sparedCredit += SPARED.share * Math.max(0, 1 - ageMs / SPARED.untilMs);
+    if (this.#sparedCredit < 1) return false;
+    this.#sparedCredit -= 1;
+    return true;
   }
 
   commandStarts(nowMs: Millis): void {
@@ -173,11 +188,13 @@ export class InputLag {
     const backlog = this.#backlog;
     if (nowMs >= backlog.overloadedUntilMs) return null;
     const totalMs = this.#isThrottled ? Infinity : this.#waitedBy(nowMs);
-    const isLate = totalMs - (this.#parts[0]?.waitedMs ?? Infinity) >= WAIT_MS_MAX;
+    const ageMs = totalMs - (this.#parts[0]?.waitedMs ?? Infinity);
+    const isLate = ageMs >= WAIT_MS_MAX;
     if (!isLate || this.#isBulkLoad(nowMs)) return null;
     this.#overload.declare(backlog, nowMs);
     const last = this.#parts.findLast(({ waitedMs }) => totalMs - waitedMs >= PART_MS);
-    return { through: last?.through ?? 0, isShedding: this.#hasWaitedInLink, currentGroups: null };
+    const isShedding = this.#hasWaitedInLink && !backlog.spares(ageMs);
+    return { through: last?.through ?? 0, isShedding, currentGroups: null };
   }
 
   end(): void {

@@ -27,6 +27,11 @@ class SlowLink extends TestLink {
     });
   }
 
+  /** The position of a stream's first reply among all replies. */
+  rankOf(handle: number): number {
+    return this.outputs.findIndex((frame) => frame.handle === handle);
+  }
+
   get replies(): string[] {
     const outputs = this.outputs.toSorted((one, other) => one.handle - other.handle);
     return outputs.map(({ bytes }) => Buffer.from(bytes).toString("latin1").trim());
@@ -72,6 +77,83 @@ suite("server/streams/link-backlog", (test) => {
     assert.equal(replies.slice(600, 602), [":1", "+OK"]);
   });
 
+  test("a link that stays behind still has some of its acquisitions served", () => {
+    const link = new SlowLink();
+    link.followUp = () => (link.outputs.length < 600 ? link.streams(["PING"]) : []);
+    link.send(...link.streams(acquisitions(600)));
+
+    const { replies } = link;
+    const firstRefusal = replies.findIndex((reply) => REFUSED.test(reply));
+    const late = replies.slice(firstRefusal, 600);
+    const served = late.filter((reply) => reply === "+OK").length;
+    assert.ok(served >= late.length / 20 && served <= late.length / 4, `${served}, ${late.length}`);
+  });
+
+  test("a holder's stream overtakes the others, but a poller's does not", () => {
+    const node = new TestNode();
+    node.run("SET a me NX", "SET b me NX", "SET c me NX");
+    const link = new SlowLink(node);
+    const holders = ["SET a me IFEQ me PX 9000", "GET b", "DEL c"];
+    const others = ["SET a you NX", "SET a you IFEQ you PX 9000", "DEL free"];
+    link.send(...link.streams([...acquisitions(200), ...holders, ...others]));
+
+    const isEarly = [201, 202, 203, 204, 205, 206].map((handle) => link.rankOf(handle) < 50);
+    assert.equal(isEarly, [true, true, true, false, false, false]);
+  });
+
+  test("a stream that overtakes keeps its own order, also if a command spans frames", () => {
+    const node = new TestNode();
+    node.run("SET a me NX");
+    const link = new SlowLink(node);
+    const part = (text: string): AgentFrame => ({
+      ...link.data(),
+      handle: 201,
+      bytes: Buffer.from(text),
+    });
+    link.send(
+      ...link.streams([...acquisitions(200), "EXISTS a"]),
+      ...["*2\r\n$3\r\nDE", "L\r\n$1\r\na\r\n", "EXISTS a\r\n"].map(part),
+    );
+
+    assert.ok(link.rankOf(201) < 50);
+    assert.is(link.replies.slice(200).join("\r\n"), ":1\r\n:1\r\n:0");
+  });
+
+  test("a stream's input does not overtake its restamp", () => {
+    const node = new TestNode();
+    node.run("SET a me NX", "RPUSH jobs one");
+    const link = new SlowLink(node);
+    link.send(...link.streams(["BLPOP jobs 0"]));
+    const { stamp } = link.data();
+    const answered = link.outputs.at(-1)?.answered ?? 0;
+    const release = { ...link.data("DEL a"), answered };
+    link.send(...link.streams(acquisitions(200)), { kind: "restamp", handle: 1, stamp }, release);
+
+    assert.not.ok(link.socket.destroyed);
+    assert.is(node.run("EXISTS a").text, ":0\r\n");
+  });
+
+  test("many holders do not starve the other streams", () => {
+    const node = new TestNode();
+    node.run("SET a me NX");
+    const link = new SlowLink(node);
+    const repeated = (command: string, count: number) => Array<string>(count).fill(command);
+    link.send(...link.streams([...repeated("PING", 60), ...repeated("GET a", 400)]));
+
+    assert.ok(link.rankOf(60) > 100 && link.rankOf(60) < 350, `reply ${link.rankOf(60)}`);
+  });
+
+  test("a handle that is out of order closes the link, also in a backlog", () => {
+    for (const wrong of ["open", "data"] as const) {
+      const link = new SlowLink();
+      const frame =
+        wrong === "open" ? { ...OPEN, handle: 50 } : { ...link.data("PING"), handle: 51 };
+      link.send(...link.streams(acquisitions(50)), frame, ...link.streams(["PING"]));
+
+      assert.ok(link.socket.destroyed, wrong);
+    }
+  });
+
   test("an old stamp alone refuses nothing", () => {
     const node = new TestNode();
     const link = new SlowLink(node);
@@ -96,6 +178,7 @@ suite("server/streams/link-backlog", (test) => {
     link.send(...link.streams(acquisitions(200)), { kind: "end", handle: 200 });
 
     assert.is(link.replies[199], "+OK");
+    assert.ok(link.rankOf(200) < 50);
   });
 
   test("the waiting commands of clients that closed during a pause never run", () => {
