@@ -25,7 +25,7 @@ export const DEFAULT_TIMINGS = {
   handbackIntervalMs: 500,
   /** How long a stopping node tries to transfer leadership. */
   stopHandoverMs: 3_000,
-  /** A snapshot transfer is aborted if it makes no progress for this long. */
+  /** A snapshot transfer is aborted if it makes no progress for this long. Slow chunks lengthen the timeout. */
   snapshotPatienceMs: 5_000,
   /** How long a session outlives its connection. */
   sessionGraceMs: 3_000,

@@ -1,6 +1,9 @@
 /**
  * Sends a snapshot of a group to a node that is too far behind to catch up from the log. The chunks come from a stable
  * view of the latest durable checkpoint, and a {@link BulkWindow} limits the unacknowledged bytes.
+ *
+ * The receiver decides when a transfer has failed, because only it sees the chunks arrive. The sender's timeouts just
+ * free its resources.
  */
 import { backOff } from "../base/scheduling/backoff.ts";
 import { BulkWindow } from "../base/scheduling/bulk-window.ts";
@@ -50,7 +53,7 @@ export class SnapshotSender {
   readonly #wantCheckpoint: (group: GroupId) => void;
   #transfers: Transfer[] = [];
   #nextNumber = 1;
-  /** For each peer, the number of transfers that have stalled since one was completed. */
+  /** For each peer, the number of stalled transfers that have made room for others since one was completed. */
   readonly #stalls = new Map<NodeId, number>();
 
   constructor(context: PeerContext, storage: Storage, wantCheckpoint: (group: GroupId) => void) {
@@ -69,7 +72,7 @@ export class SnapshotSender {
     state: Pick<GroupSummary, "appliedIndex" | "stateBytes">,
   ): void {
     this.#drop((transfer) => transfer.to === from && transfer.group === group);
-    if (this.#transfers.length >= SNAPSHOTS_SENT_MAX) return;
+    if (this.#transfers.length >= SNAPSHOTS_SENT_MAX && !this.#dropStalled()) return;
     const transfer: Transfer = {
       group,
       to: from,
@@ -127,23 +130,19 @@ export class SnapshotSender {
     this.#drop(({ to }) => to === peer);
   }
 
-  /** Aborts the transfers that have stalled. */
+  /** Aborts the transfers for which no receiver can still be waiting. */
   expire(): void {
-    const { tick, timings } = this.#context;
-    const patience = timings.snapshotPatienceMs / timings.tickMs;
+    const patience = this.#patienceTicks;
     for (const transfer of this.#transfers) {
-      const { to, view, freshIndex, progressTick } = transfer;
-      const stalls = this.#stalls.get(to) ?? 0;
-      if (tick - progressTick > backOff(patience, stalls, SNAPSHOT_PATIENCE_FACTOR_MAX)) {
-        if (view !== null && !transfer.done) this.#stalls.set(to, stalls + 1);
+      const { view, freshIndex, progressTick } = transfer;
+      const waitedTicks = this.#context.tick - progressTick;
+      if (waitedTicks > patience * SNAPSHOT_PATIENCE_FACTOR_MAX) {
         this.#drop((other) => other === transfer);
-      } else if (
-        view === null &&
-        freshIndex > 0 &&
-        tick - progressTick > patience * FRESH_WAIT_PART
-      ) {
+      } else if (view === null && freshIndex > 0 && waitedTicks > patience * FRESH_WAIT_PART) {
         transfer.freshIndex = 0;
         this.#advance(transfer);
+      } else if (view === null && waitedTicks > patience) {
+        this.#drop((other) => other === transfer);
       }
     }
   }
@@ -151,6 +150,25 @@ export class SnapshotSender {
   /** Aborts all transfers. */
   close(): void {
     this.#drop(() => true);
+  }
+
+  get #patienceTicks(): number {
+    const { snapshotPatienceMs, tickMs } = this.#context.timings;
+    return snapshotPatienceMs / tickMs;
+  }
+
+  /** Makes room for another transfer. Returns false if none has stalled. */
+  #dropStalled(): boolean {
+    const stallsOf = (peer: NodeId): number => this.#stalls.get(peer) ?? 0;
+    const stalled = this.#transfers.find(
+      ({ to, progressTick }) =>
+        this.#context.tick - progressTick >
+        backOff(this.#patienceTicks, stallsOf(to), SNAPSHOT_PATIENCE_FACTOR_MAX),
+    );
+    if (stalled === undefined) return false;
+    if (!stalled.done) this.#stalls.set(stalled.to, stallsOf(stalled.to) + 1);
+    this.#drop((other) => other === stalled);
+    return true;
   }
 
   /**
@@ -193,8 +211,12 @@ export class SnapshotSender {
     while (!transfer.done && transfer.inFlight.length * chunkBytes < windowBytes) {
       const index = transfer.nextIndex;
       const room = chunkBytes - (transfer.ahead[0]?.bytes.length ?? chunkBytes);
-      const rows = room > 0 ? [...transfer.ahead, ...view.next(room)] : transfer.ahead;
-      transfer.ahead = rows.length === 0 ? [] : view.next(1);
+      const more = room > 0 ? view.next(room) : [];
+      // The view returns a row even if it does not fit. That row begins the next chunk.
+      const overflows = more.length === 1 && (more[0]?.bytes.length ?? 0) > room;
+      const rows = overflows ? transfer.ahead : [...transfer.ahead, ...more];
+      if (overflows) transfer.ahead = more;
+      else transfer.ahead = rows.length === 0 ? [] : view.next(1);
       transfer.inFlight.push({ tick: this.#context.tick, windowBytes });
       transfer.done = transfer.ahead.length === 0;
       transfer.nextIndex += 1;

@@ -223,7 +223,11 @@ export class TestDisk implements Storage {
     return {
       ...checkpoint,
       // Few rows at a time, so that a small state takes several chunks.
-      next: () => left.splice(0, 10),
+      next: (bytesMax) => {
+        let bytes = 0;
+        const fitting = left.slice(0, 10).filter((row) => (bytes += row.bytes.length) <= bytesMax);
+        return left.splice(0, Math.max(1, fitting.length));
+      },
       close: () => {
         if (!closed) this.openViews -= 1;
         closed = true;

@@ -61,6 +61,32 @@ suite("slow work finishes", (test) => {
     world.until("the snapshot is installed", isInstalled, 20_000);
   });
 
+  for (const [title, firstBytes, laterBytes] of [
+    ["values that nearly fill a chunk", 250_000, 250_000],
+    ["values that outlast the first timeout", 250_000, 700_000],
+  ] as const) {
+    test(`a snapshot of ${title} crosses a slow link in one attempt`, () => {
+      const world = start();
+      const follower = world.node(3);
+      follower.kill();
+      for (let key = 0; key < 8; key += 1) {
+        const value = "v".repeat(key < 2 ? firstBytes : laterBytes);
+        world.answered(world.leader(0).write(0, setNx(`${key}`, value, 600_000)));
+      }
+      world.pass(3_000);
+      for (const node of world.up) node.kill();
+      for (const id of [1, 2]) world.node(id).start();
+      world.pass(3_000);
+      world.limitInput(3, 0.7);
+      follower.start();
+
+      const states = () =>
+        follower.events.flatMap((event) => (event.kind === "snapshot" ? [event.state] : []));
+      world.until("the first attempt ends", () => states().length >= 2, 90_000);
+      assert.equal(states(), ["begun", "installed"]);
+    });
+  }
+
   for (const megabits of [2, 5, 10, 40]) {
     test(`a follower catches up over ${megabits} Mbit/s with at most 1.5 times the missing bytes`, () => {
       const world = start();
