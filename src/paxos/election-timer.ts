@@ -18,6 +18,9 @@ export class ElectionTimer {
   readonly #random: Prng;
   readonly #slowEntries = new SlowEntries();
   #timeoutTicks = 0;
+  /** The last round that a silence has raised, and the start of that silence. Its grants may still be on their way. */
+  #raised = { round: 0, heardTick: -1 };
+  #leastRound = 0;
 
   constructor(settings: GroupSettings) {
     this.#settings = settings;
@@ -67,8 +70,15 @@ export class ElectionTimer {
     return waited >= (this.suspects ? 1 : this.#settings.retransmitTicks);
   }
 
-  /** Returns the number of rounds by which a long silence raises the ballot of a pre-vote. */
-  extraProbeRounds(tick: number): number {
-    return Math.floor((tick - this.heardTick) / (PROBE_TIMEOUTS * this.#settings.electionTicksMax));
+  /** Returns the round of a pre-vote: at least `least`, and above those of an earlier long silence. */
+  probeRound(tick: number, least: number): number {
+    if (this.#raised.heardTick !== this.heardTick) this.#leastRound = this.#raised.round + 1;
+    const { heardTick } = this;
+    const extraRounds = Math.floor(
+      (tick - heardTick) / (PROBE_TIMEOUTS * this.#settings.electionTicksMax),
+    );
+    const round = Math.max(least, this.#leastRound) + extraRounds;
+    if (extraRounds > 0) this.#raised = { round, heardTick };
+    return round;
   }
 }

@@ -970,7 +970,7 @@ export class PaxosGroup {
    * would depose a leader that was elected long ago. A candidate still uses {@link #nextBallot}.
    */
   #probeBallot(): Ballot {
-    const extraRounds = this.#electionTimer.extraProbeRounds(this.#tick);
-    return ballotOf(roundOf(this.#nextBallot()) + extraRounds, this.#settings.self);
+    const round = this.#electionTimer.probeRound(this.#tick, roundOf(this.#nextBallot()));
+    return ballotOf(round, this.#settings.self);
   }
 }

@@ -236,6 +236,38 @@ suite("paxos/group: elections", (test) => {
     assert.equal(commits(node.takeEffects()), [[1, "x"]]);
   });
 
+  test("a late pre-vote grant can bind a node above the leader that was elected meanwhile", () => {
+    const node = follower({ recovered: { promised: B11 } });
+    const ballot = ballotOf(2, 1);
+    tick(node, 8);
+
+    node.step(2, { kind: "probe-ack", ballot, granted: true, promised: B11, chosen: 0 }, AWAKE_MS);
+    settle(node);
+    node.step(2, heartbeat, AWAKE_MS);
+
+    const nacks = sent(node.takeEffects(), "nack");
+    assert.equal(
+      nacks.map(([to, { promised }]) => [to, promised]),
+      [[2, ballot]],
+    );
+  });
+
+  test("a grant from a long silence does not count after the node has followed a newer leader", () => {
+    const node = follower({ recovered: { promised: B11 } });
+    tick(node, 400);
+    const ballots = new Set(sent(node.takeEffects(), "probe").map(([, { ballot }]) => ballot));
+    node.step(2, heartbeat, AWAKE_MS);
+    tick(node, 10, AWAKE_MS + 2 * LEASE_MS);
+    assert.is(sent(node.takeEffects(), "probe").length, 2);
+
+    for (const ballot of ballots) {
+      const grant = { kind: "probe-ack", ballot, granted: true, promised: B11, chosen: 0 } as const;
+      node.step(3, grant, AWAKE_MS + 2 * LEASE_MS);
+    }
+
+    assert.equal([ballots.size > 1, node.role], [true, "follower"]);
+  });
+
   test("a leader that sees a higher promise immediately starts a pre-vote for a higher ballot", () => {
     const node = leader();
 
