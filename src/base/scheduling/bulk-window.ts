@@ -15,6 +15,9 @@ export class BulkWindow {
   #bytes = BYTES_MIN;
   /** The round trip time without this transfer's queue. */
   #baseTicks = Infinity;
+  /** The number of consecutive round trips at this size that added little delay. */
+  #promptTrips = 0;
+  #hasShrunk = false;
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
@@ -30,7 +33,14 @@ export class BulkWindow {
     // A delay that remains with the smallest window has another cause, and gradually counts as normal.
     this.#baseTicks = Math.min(ticks, this.#baseTicks + (bytes <= BYTES_MIN ? 1 : 0));
     const addedTicks = ticks - this.#baseTicks;
-    if (addedTicks <= GROW_TICKS) this.#bytes = 2 * bytes;
-    else if (addedTicks > SHRINK_TICKS) this.#bytes = Math.max(BYTES_MIN, bytes / 2);
+    this.#promptTrips = addedTicks <= GROW_TICKS ? this.#promptTrips + 1 : 0;
+    // On a full link, other traffic queues behind the data and delays only the next round trip, so one proves little.
+    if (this.#promptTrips >= (this.#hasShrunk ? 2 : 1)) {
+      this.#bytes = 2 * bytes;
+      this.#promptTrips = 0;
+    } else if (addedTicks > SHRINK_TICKS) {
+      this.#bytes = Math.max(BYTES_MIN, bytes / 2);
+      this.#hasShrunk = true;
+    }
   }
 }
