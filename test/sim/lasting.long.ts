@@ -29,6 +29,8 @@ suite(
       ["new-31d7d186-59", "a former leader does not take its own delay for that of its peers"],
       ["new-8af51f5b-90", "a leader that only receives slowly gives up its group"],
       ["sweep-362", "old reports of degraded peers do not keep a failing node ready", "link"],
+      ["other-8", "pages stay small on a link that is half full of other traffic"],
+      ["l-160", "a node whose votes arrive late causes only one more election", "link"],
     ] as const) {
       test(title, () => {
         const outcome = runOnce({ ...options(seed), given: { lasting } });

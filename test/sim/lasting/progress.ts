@@ -1,6 +1,7 @@
 /** Checks that a cluster makes progress while a fault lasts. */
 import type { NodeId } from "../../../src/base/ids.ts";
 import { DEFAULT_TIMINGS } from "../../../src/group/timings.ts";
+import { nodeOf } from "../../../src/paxos/ballot.ts";
 import type { SimCluster } from "../disaster/sim-cluster.ts";
 import type { SimNode } from "../sim-node.ts";
 import { NotAlive } from "../simulation.ts";
@@ -9,16 +10,27 @@ import type { Probe } from "./probes.ts";
 /** How long a node may be ready, in total, after the first of a series of failed requests. */
 const UNREADY_WITHIN_MS = 2 * DEFAULT_TIMINGS.healthMs;
 
+interface Term {
+  readonly ballot: number;
+  readonly node: NodeId;
+  readonly atMs: number;
+  /** The other nodes that had campaigned with a ballot above that of the previous term. */
+  readonly rivals: readonly NodeId[];
+}
+
 export class Progress {
   readonly #cluster: SimCluster;
   readonly #probes: readonly Probe[];
   /** For each group, the elections that were won. */
-  readonly #terms: { readonly ballot: number; readonly node: NodeId; readonly atMs: number }[][];
+  readonly #terms: Term[][];
+  /** For each group, the nodes that have campaigned with a ballot above that of the current leader. */
+  readonly #rivals: Set<NodeId>[];
 
   constructor(cluster: SimCluster, probes: readonly Probe[]) {
     this.#cluster = cluster;
     this.#probes = probes;
     this.#terms = Array.from({ length: cluster.swarm.groups }, () => []);
+    this.#rivals = this.#terms.map(() => new Set());
   }
 
   /** Call this several times per election timeout. */
@@ -27,17 +39,26 @@ export class Progress {
     for (const { id: node, core } of nodes) {
       for (const { id, paxos } of core?.replica.groups ?? []) {
         const terms = this.#terms[id] ?? [];
-        if (!paxos.isLeader || paxos.ballot <= (terms.at(-1)?.ballot ?? 0)) continue;
-        terms.push({ ballot: paxos.ballot, node, atMs: events.nowMs });
+        const rivals = this.#rivals[id] ?? new Set();
+        const lastBallot = terms.at(-1)?.ballot ?? 0;
+        if (paxos.promised > lastBallot && nodeOf(paxos.promised) === node) rivals.add(node);
+        if (!paxos.isLeader || paxos.ballot <= lastBallot) continue;
+        rivals.delete(node);
+        terms.push({ ballot: paxos.ballot, node, atMs: events.nowMs, rivals: [...rivals] });
+        rivals.clear();
         tally.add("leader changes");
       }
     }
   }
 
-  checkElections(sinceMs: number, most: number): void {
+  /** `late` is a node whose messages arrive late. It may force one election in addition to `most`. */
+  checkElections(sinceMs: number, most: number, late?: SimNode): void {
     for (const [group, terms] of this.#terms.entries()) {
       const recent = terms.filter(({ atMs }) => atMs > sinceMs);
-      if (recent.length <= most) continue;
+      // Allowed by reference/consistency.md: "A node that receives its votes seconds late can cause one more election
+      // after the others have chosen a leader."
+      const isForced = late !== undefined && recent.some(({ rivals }) => rivals.includes(late.id));
+      if (recent.length <= most + (isForced ? 1 : 0)) continue;
       const list = recent.map(({ node, atMs }) => `node ${node} at ${atMs} ms`).join(", ");
       throw new NotAlive(`leadership settles: group ${group} elected ${list}`);
     }

@@ -19,14 +19,18 @@ const OBSERVE_MS = 6_000;
 const TRANSFER_FACTOR_MAX = 1.5;
 
 /** With one sick node, the clients of the others get no error, and their latency returns to normal. */
-function expectHealthyMajority(stage: Stage, sick: SimNode, settleMs = SETTLE_MS): void {
+function expectHealthyMajority(
+  stage: Stage,
+  sick: SimNode,
+  { settleMs = SETTLE_MS, receivesLate = false } = {},
+): void {
   const { progress, nowMs } = stage;
   const healthy = stage.allBut(sick);
   stage.pass(settleMs + OBSERVE_MS);
   progress.checkElections(nowMs, 2);
   progress.checkRequests(healthy, nowMs, DEFAULT_TIMINGS.requestTimeoutMs);
   progress.checkRequests(healthy, nowMs + settleMs, NEAR_NORMAL_MS);
-  progress.checkElections(nowMs + settleMs, 0);
+  progress.checkElections(nowMs + settleMs, 0, receivesLate ? sick : undefined);
   progress.checkStayedReady(healthy, nowMs + settleMs);
 }
 
@@ -62,7 +66,7 @@ function link(stage: Stage): void {
   // Allowed by monitoring.md: "A node is degraded if, for three seconds, one of these measurements exceeds both its
   // threshold and four times that of a majority of the nodes."
   if (stage.groups.some((group) => stage.leaderOf(group) === node)) stage.pass(2 * SETTLE_MS);
-  expectHealthyMajority(stage, node, 2 * SETTLE_MS);
+  expectHealthyMajority(stage, node, { settleMs: 2 * SETTLE_MS, receivesLate: true });
 }
 
 /** The preferred leader keeps losing its network. */
@@ -71,7 +75,7 @@ function flapping(stage: Stage): void {
   const downMs = stage.sweep("outage in ms", 900, 4_000);
   const periodMs = downMs + stage.sweep("uptime in ms", 3_000, 9_000);
   stage.every(periodMs, () => stage.cluster.events.in(downMs * 1000, stage.isolate(node)));
-  expectHealthyMajority(stage, node, 2 * periodMs);
+  expectHealthyMajority(stage, node, { settleMs: 2 * periodMs });
 }
 
 /** The leader dies, and every remaining majority has a slow disk. */
