@@ -88,7 +88,7 @@ async function serve(installed: string, use?: typeof runManual): Promise<void> {
   const httpPort = await freePortRange(3, 3);
   const paxlock = new ManagedProcess({
     command: join(installed, "node_modules/.bin/paxlock"),
-    args: ["local", "--port", String(port), "--http-port", String(httpPort)],
+    args: ["local", "--port", String(port), "--agent-port", "0", "--http-port", String(httpPort)],
     ...{ cwd, env },
   });
   await paxlock.until(() => (/^ready; /m.test(paxlock.stdout) ? true : null), 60_000);

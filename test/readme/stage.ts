@@ -238,7 +238,8 @@ export class Stage {
   /** Runs the equivalent of `npm start -- <args>` in the reader's directory, so that relative paths resolve there. */
   async #start(args: readonly string[]): Promise<void> {
     await this.close();
-    const port = ["--port", String(this.port)];
+    // The default port of the agent is not this test's own.
+    const port = ["--port", String(this.port), "--agent-port", "0"];
     const command = paxlockCommand(["local", ...args, ...port], {}, this.folder);
     await this.#started(new ManagedProcess(command));
   }

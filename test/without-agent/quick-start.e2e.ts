@@ -142,6 +142,25 @@ suite(
       });
     });
 
+    test("a trial cluster on another port has its agent on port 6300", async () => {
+      await withNamespace(async (inside) => {
+        const { command, args } = paxlockCommand(["local", "--port", "7379"]);
+        const local = new ManagedProcess(inside(command, ...args));
+        try {
+          await local.until(() => local.stdout.includes("-p 6300 GET my-lock"));
+
+          await until("the agent serves", async () => {
+            const set = new ManagedProcess(inside("redis-cli", "-p", "6300", "SET", "a", "me"));
+            await set.waitForExit(30_000);
+            return set.stdout === "OK\n";
+          });
+          assert.is(await output(inside("redis-cli", "-p", "7379", "GET", "a")), "me\n");
+        } finally {
+          await local.end("SIGTERM");
+        }
+      });
+    });
+
     test("a Sentinel port or agent port that is in use does not stop the trial cluster", async () => {
       await withNamespace(async (inside) => {
         const listen = `net.createServer().listen(6300, "127.0.0.1");

@@ -37,7 +37,7 @@ export const LOCAL_COMMAND = {
       placeholder: "port",
       meaning:
         "Port of an agent on 127.0.0.1, whose clients survive the failure of any node. With 0, or with one node, no agent starts.",
-      default: `${LOCAL_AGENT_PORT} if --port is 6379, otherwise 0`,
+      default: String(LOCAL_AGENT_PORT),
     },
   ],
 } as const satisfies Command;

@@ -33,14 +33,14 @@ export async function firstSentinelPort(
   return SENTINEL_PORT;
 }
 
-/** Returns the agent's port, or 0 for none. `given` is null without `--agent-port`, which works like the Sentinel ports. */
+/** Returns the agent's port, or 0 for none. `given` is null without `--agent-port`; a conflict then causes only a warning. */
 export async function agentPort(
   configuration: Configuration,
   nodes: number,
   given: number | null,
 ): Promise<number> {
   const { port, sentinelPort, redlockPort, clusterPort, httpPort } = configuration;
-  const tried = given ?? (port === REDIS_PORT ? LOCAL_AGENT_PORT : 0);
+  const tried = given ?? LOCAL_AGENT_PORT;
   if (tried === 0) return 0;
   const isOwn = [
     port,

@@ -17,6 +17,9 @@ import { until } from "../../support/until.ts";
 const READY_LIMIT_MS = 60_000;
 const STOP_LIMIT_MS = 40_000;
 
+/** The default port of the agent is not this test's own. */
+const LOCAL = ["local", "--agent-port", "0"];
+
 /** Returns the first port of a free range for three nodes. */
 const freeRange = async (): Promise<number> => freePortRange(3, 10_000);
 
@@ -29,7 +32,7 @@ interface Local {
 }
 
 async function startLocal(cwd: string, port: number, more: readonly string[] = []): Promise<Local> {
-  const args = ["local", "--port", String(port), "--dir", "data", "--groups", "4", ...more];
+  const args = [...LOCAL, "--port", String(port), "--dir", "data", "--groups", "4", ...more];
   const child = new ManagedProcess(paxlockCommand(args, {}, cwd));
   await child.until(() => (/^ready; try: /m.test(child.stdout) ? true : null), READY_LIMIT_MS);
   const pids = [...child.stdout.matchAll(/ is up at \S+, pid (\d+)$/gm)].map(([, pid]) =>
@@ -182,7 +185,7 @@ suite(
         for (const taken of [port + 1, port + 10_002]) {
           const server = createServer();
           await new Promise<void>((resolve) => server.listen(taken, "127.0.0.1", resolve));
-          const args = ["local", "--port", String(port), "--dir", "data"];
+          const args = [...LOCAL, "--port", String(port), "--dir", "data"];
           const { code, stdout, stderr } = await runPaxlock(args, { cwd });
           server.close();
 
@@ -201,7 +204,7 @@ suite(
       await withTemporaryDirectory(async (cwd) => {
         mkdirSync(join(cwd, "data/node-2"), { recursive: true });
         writeFileSync(join(cwd, "data/node-2/thesis.txt"), "mine");
-        const args = ["local", "--port", String(await freeRange()), "--dir", "data"];
+        const args = [...LOCAL, "--port", String(await freeRange()), "--dir", "data"];
 
         const { code, stdout, stderr } = await runPaxlock(args, { cwd, limitMs: STOP_LIMIT_MS });
 
@@ -219,7 +222,7 @@ suite(
     test("the folder of a lone node and that of a cluster are not mixed up", async () => {
       await withTemporaryDirectory(async (cwd) => {
         const port = String(await freeRange());
-        const common = ["local", "--port", port, "--dir", "data"];
+        const common = [...LOCAL, "--port", port, "--dir", "data"];
         const lone = new ManagedProcess(paxlockCommand([...common, "--nodes", "1"], {}, cwd));
         await lone.until(() => (lone.stdout.includes('"msg":"ready"') ? true : null));
         assert.is((await lone.end("SIGTERM")).code, 0);
@@ -272,7 +275,7 @@ suite(
       await withTemporaryDirectory(async (cwd) => {
         const port = await freePortRange(3, 10_000);
         const { command, args, env } = paxlockCommand(
-          ["local", "--port", String(port), "--dir", "data"],
+          [...LOCAL, "--port", String(port), "--dir", "data"],
           {},
         );
         const line = [command, ...args].map((word) => `'${word}'`).join(" ");
