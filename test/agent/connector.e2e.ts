@@ -182,7 +182,7 @@ suite(
           const program = new ManagedProcess({ command: process.execPath, args, cwd });
 
           assert.is((await program.waitForExit(30_000)).code, 0, program.describe());
-          assert.is(program.stdout, "500000\n");
+          assert.equal([program.stdout, program.stderr], ["500000\n", ""]);
           const client = await node.client();
           await until("both locks are free", async () => (await client.call("DBSIZE")) === 0);
         });
