@@ -60,7 +60,11 @@ export async function logIn(
     keepAliveInitialDelayMillis: (Number(parameters.keepalives_idle) || KEEPALIVE_SECONDS) * 1_000,
   } as const;
   const client = new Client(config);
-  catchParserErrors(client);
+  const parser = { isGuarded: false };
+  // With TLS, the driver replaces its stream.
+  client.connection.once(tls === null ? "connect" : "sslconnect", () => {
+    parser.isGuarded = catchParserErrors(client.connection.stream);
+  });
   const authentication = watchAuthentication(client, enableChannelBinding);
   // The running statement, if there is one, fails with the same error.
   client.on("error", () => undefined);
@@ -73,6 +77,7 @@ export async function logIn(
   }, limitMs);
   try {
     await client.connect();
+    if (!parser.isGuarded) throw new Error("this version of the pg package is not supported");
     checkAuthentication(authentication, parameters);
     if (authentication.awaitsProof)
       throw new Error("the server did not complete the SCRAM exchange");
@@ -91,25 +96,26 @@ export async function logIn(
   }
 }
 
-/** Keeps the driver from crashing the node by throwing in a socket listener, as it does if the server asks for Kerberos. */
-function catchParserErrors(client: Client): void {
-  const connection = client.connection as unknown as { attachListeners(stream: object): void };
-  const attach = connection.attachListeners.bind(connection);
-  connection.attachListeners = (stream: Duplex) => {
-    const on = (event: string, listener: (data: unknown) => void): void => {
-      stream.on(event, (data) => {
-        try {
-          listener(data);
-        } catch (thrown) {
-          const cause = (thrown as Error).message;
-          stream.destroy(
-            new Error(`the server's authentication method or protocol is not supported (${cause})`),
-          );
-        }
-      });
-    };
-    attach({ on });
-  };
+/**
+ * Keeps the driver from crashing the node by throwing in its `data` listeners, as it does if the server asks for
+ * Kerberos. Returns false if the stream has no such listener.
+ */
+function catchParserErrors(stream: Duplex): boolean {
+  const listeners = stream.listeners("data") as ((data: Buffer) => void)[];
+  for (const listener of listeners) {
+    stream.on("data", (data: Buffer) => {
+      try {
+        listener(data);
+      } catch (thrown) {
+        const cause = (thrown as Error).message;
+        stream.destroy(
+          new Error(`the server's authentication method or protocol is not supported (${cause})`),
+        );
+      }
+    });
+    stream.off("data", listener);
+  }
+  return listeners.length > 0;
 }
 
 function watchAuthentication({ connection }: Client, mayBind: boolean): Authentication {
