@@ -4,7 +4,7 @@
  */
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { readdirSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { delimiter, resolve } from "node:path";
 import { missingPrograms } from "../../test/support/programs.ts";
 import { LAST_RELEASE } from "../../test/upgrade/released-build.ts";
@@ -18,15 +18,18 @@ const LANGUAGES = readdirSync("test/libraries").flatMap(
   (name) => /^(.+)\.clients\.ts$/.exec(name)?.[1] ?? [],
 );
 
-/** Each stage must take less than 90 minutes on two cores. The first one installs the tools of the others. */
+/**
+ * Each stage must take less than 90 minutes on two cores. A fix to the product repeats all of them, so those that find
+ * the most faults come first. `ci` installs the tools of the stages after it.
+ */
 const STAGES = new Map([
+  ["new-seeds", "bash .build/release/new-seeds.sh"],
+  ["fuzz", "bash .build/release/fuzz.sh"],
   ["ci", ".ci/run"],
   ["frozen-machine", "node --import tsx .build/frozen/generate.ts check"],
   ["processes-1", `${RUNNER} release --shard=1/2 .e2e.ts`],
   ["processes-2", `${RUNNER} release --shard=2/2 .e2e.ts`],
   ["planted-bugs", `${RUNNER} release .long.ts`],
-  ["new-seeds", "bash .build/release/new-seeds.sh"],
-  ["fuzz", "bash .build/release/fuzz.sh"],
   ["newer-nodes", "npm run build && bash .build/release/newer-nodes.sh"],
   ["kubernetes", "npm run build && node --import tsx test/kubernetes/kubelet.ts"],
   ...LANGUAGES.map((name) => [`libraries-${name}`, `${RUNNER} clients ${name}`] as const),
@@ -86,8 +89,10 @@ async function release(selected: readonly string[]): Promise<void> {
 
   // The later stages need the programs that .ci/run installs if the system lacks them.
   for (const path of [".tmp/bin", ".tmp/go/bin"]) process.env["PATH"] += delimiter + resolve(path);
-  // They also use its Node for servers and simulations. The planted bugs would otherwise take twice as long.
+  // All stages use its Node for servers and simulations, which would otherwise take twice as long.
   const newestNode = resolve(`.tmp/node-26/node_modules/node-linux-${process.arch}/bin/node`);
+  if (!existsSync(newestNode) && !succeeds("bash .ci/install-node.sh"))
+    throw new Error("Node.js 26 could not be installed");
   Object.assign(process.env, { SERVER_NODE: newestNode, SIMULATOR_NODE: newestNode });
   const runs = runStages(
     new Map([...STAGES].filter(([name]) => isWhole || selected.includes(name))),
