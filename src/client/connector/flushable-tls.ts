@@ -32,7 +32,7 @@ export function adapterOf(socket: object): StreamAdapter | null {
     process.emitWarning(
       `agentConnector cannot flush TLS writes on Node.js ${process.version}, so an unlock in an exit handler may ` +
         "not be sent. Upgrade Paxlock, or connect through paxlock agent.",
-      { code: "PAXLOCK_TLS_FLUSH" },
+      { code: "TLS_FLUSH_UNAVAILABLE" },
     );
   }
   hasWarned = true;

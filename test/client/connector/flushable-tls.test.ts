@@ -15,6 +15,6 @@ suite("client/connector/flushable-tls", (test) => {
       process.emitWarning = original;
     }
 
-    assert.equal(options, [{ code: "PAXLOCK_TLS_FLUSH" }]);
+    assert.equal(options, [{ code: "TLS_FLUSH_UNAVAILABLE" }]);
   });
 });
