@@ -43,7 +43,14 @@ export const CAPACITY: Tables<Report> = {
   }),
   "follower-reads": ({ followerReads }) => followersTable(followerReads ?? []),
   "follower-writes": ({ followerWrites }) => followersTable(followerWrites ?? []),
-  pauses: ({ agent }) => listed(agent, /^longest pause/),
+  pauses: ({ agent }) =>
+    pivot(
+      "the node is",
+      (agent ?? []).flatMap((row) => {
+        const [, role, fault] = /^longest pause, (\w+) (.+)/.exec(row.name) ?? [];
+        return role && fault ? [[fault, role, result(row)] as const] : [];
+      }),
+    ),
   memory: ({ memory }) => listed(memory, /empty node|each held lock|first reply/),
   growth: ({ peers }) => ({
     head: ["change", "CPU time per pair"],

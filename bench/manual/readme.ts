@@ -59,24 +59,22 @@ export function readmeComparison(reports: readonly Report[]): string | null {
         ...["paxlock", "etcd", "zookeeper"].map((one) => pairs(one)),
       ],
       ["With TLS and login, as recommended", pairs("paxlock-deployed"), pairs("etcd-tls"), ABSENT],
+      [
+        "Redisson's `RLock` or etcd's `Mutex`, with TLS",
+        ...["paxlock-deployed", "etcd-tls"].map((one) => pairs(one, "Redisson")),
+        ABSENT,
+      ],
       ["Time to acquire, zones 2 ms apart", ...latencies("zones"), ABSENT],
       ["Time to acquire, regions 30 ms apart", ...latencies("regions"), ABSENT],
       ["Failover time, leader killed", ...gaps(failover.peers?.failover)],
       ["Failover time, leader frozen", ...gaps(failover.peers?.frozenFailover)],
     ],
   });
-  const redisson = pairs("paxlock-deployed", "Redisson");
-  const mutex = pairs("etcd-tls", "Redisson");
-  const versusMutex = mutex === ABSENT ? "" : `, and etcd's \`Mutex\` ${mutex}`;
   const sentences = [
     `These [benchmarks](docs/benchmarks.md) of ${closed.versions.paxlock} (commit ${closed.versions.commit}) ran on one ${closed.machine.cores}-core machine, with fsync on every write.`,
-    `Throughput is that of ${WORKERS} Go workers.`,
-    redisson !== ABSENT &&
-      `Redisson's \`RLock\` commands reached ${redisson} pairs per second${versusMutex}.`,
-    redis && redisSentence(redis),
-    "Times to acquire are the median (p99) at three hosts, with TLS.",
+    "Times are medians, with the p99 or the worst failover in parentheses.",
     open.deployments?.proxyReason && "A proxy added the delays, which hides the effects of TCP.",
-    "Failover times are the median (worst) for clients of the surviving nodes.",
+    redis && redisSentence(redis),
   ];
   return `${table}\n\n${sentences.filter(Boolean).join(" ")}`;
 }
@@ -100,5 +98,5 @@ function redisSentence(report: Report): string | null {
         ?.pairsPerSecond.median,
   );
   if (!paxlock || !redis || !redlock) return null;
-  return `With Node.js clients, Paxlock reached ${thousands(paxlock)}, one Redis server ${thousands(redis)} and Redlock on five servers ${thousands(redlock)}.`;
+  return `With Node.js clients, Paxlock reached ${thousands(paxlock)} pairs per second, one Redis server ${thousands(redis)} and Redlock on five servers ${thousands(redlock)}.`;
 }

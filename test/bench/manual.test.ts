@@ -82,6 +82,25 @@ suite("bench/manual", (test) => {
     assert.not.match(page, "proxy");
   });
 
+  test("the README has a row for Redisson's lock", () => {
+    const redisson = deploymentsOf({
+      topology: "machine",
+      load: { lock: "Redisson", workers: 100 },
+    });
+    const page = compared(redisson, deploymentsOf(regions), { peers });
+    assert.match(page, "`Mutex`, with TLS | 6,585 | not measured |");
+  });
+
+  test("the pauses have a row for each fault and a column for each role", () => {
+    const agent = ["leader cut off", "follower cut off"].map((name, index) => ({
+      name: `longest pause, ${name}`,
+      unit: "ms",
+      value: 900 - 500 * index,
+    }));
+    const page = withResults("<!-- bench: pauses -->\n<!-- /bench -->\n", [report({ agent })]);
+    assert.match(page, "| leader | follower |\n|---|--:|--:|\n| cut off | 900 ms | 400 ms |");
+  });
+
   test("the manual and the README both say if a proxy delayed the links", () => {
     const page = compared(closed, deploymentsOf(regions, "no root"), { peers });
     assert.is(page.match(/A proxy/g)?.length, 2);
