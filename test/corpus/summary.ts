@@ -16,11 +16,12 @@ const RULES: Readonly<Record<Part, readonly [string, string]>> = {
   history: ["holds recorded", "no value recoverable"],
 };
 
-export function corpusSummary(table: Table): string {
+const partsOf = (rules: readonly string[]): Part[] =>
+  PARTS.filter((part) => rules.some((rule) => rule.startsWith(`${part} `)));
+
+export function corpusResults(table: Table): string {
   const all = readRecordings();
   const classes = [true, false].map((isLock) => all.filter((one) => one.isLock === isLock));
-  const partsOf = (rules: readonly string[]): Part[] =>
-    PARTS.filter((part) => rules.some((rule) => rule.startsWith(`${part} `)));
   const passes = (part: Part, { name }: Recording): boolean =>
     !EXCEPTIONS.some(
       ({ recordings, rules }) => recordings.test(name) && partsOf(rules).includes(part),
@@ -32,15 +33,17 @@ export function corpusSummary(table: Table): string {
         `${RULES[part][at]}: ${some.filter((one) => passes(part, one)).length}/${some.length}`,
     ),
   ]);
+  return table(["part", "locks", "look-alikes"], results);
+}
+
+export function corpusExceptions(table: Table): string {
+  const all = readRecordings();
   const exceptions = EXCEPTIONS.map(({ recordings, rules, reason }) => [
     listOf(all.filter(({ name }) => recordings.test(name))),
     partsOf(rules).join(", "),
     reason,
   ]);
-  return [
-    table(["part", "locks", "look-alikes"], results),
-    table(["exception", "parts", "reason"], exceptions),
-  ].join("\n");
+  return table(["lock", "missed by", "reason"], exceptions);
 }
 
 function listOf(recordings: readonly Recording[]): string {

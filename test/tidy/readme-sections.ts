@@ -17,7 +17,7 @@ import { OPTIONS, SECTIONS as OPTION_SECTIONS } from "../../src/config/options.t
 import type { Option } from "../../src/config/options.ts";
 import { describeBounds, describeDefault } from "../../src/config/values.ts";
 import { METRICS } from "../../src/http/metrics.ts";
-import { corpusSummary } from "../corpus/summary.ts";
+import { corpusExceptions, corpusResults } from "../corpus/summary.ts";
 import { isRepeatedThroughAgent, kindOf, readResults, type Result } from "../libraries/results.ts";
 import { MEANT_DIFFERENCES } from "../differential/meant-differences.ts";
 import { auditSection } from "./audit.ts";
@@ -48,7 +48,8 @@ export const SECTIONS: ReadonlyMap<string, () => string> = new Map([
   ["limits", limitTables],
   ["libraries", () => librarySentence(readResults())],
   ["library-results", () => libraryTable(readResults())],
-  ["corpus", () => corpusSummary(markdownTable)],
+  ["corpus", () => corpusExceptions(markdownTable)],
+  ["corpus-results", () => corpusResults(markdownTable)],
 ]);
 
 /** Returns the pages with all sections regenerated, and any problems with their markers. */

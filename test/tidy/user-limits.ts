@@ -117,7 +117,6 @@ export const USER_LIMITS: ReadonlyMap<string, readonly LimitRow[]> = new Map<str
       "TENANTS_MAX",
       "TENANT_NAME_BYTES_MAX",
       "RESERVED_CLIENTS_MAX",
-      "RESTRICTED_SCRIPT_MS",
       "RESTRICTED_SCRIPT_STEPS",
       "RESTRICTED_SCRIPTS_MAX",
       "TENANT_PATTERN_COMPARISONS_MAX",
@@ -130,7 +129,6 @@ export const USER_LIMITS: ReadonlyMap<string, readonly LimitRow[]> = new Map<str
     [
       "MEMBERS_MAX",
       "CLUSTER_NODES_MAX",
-      "NODE_ID_MAX",
       "GROUPS_MAX",
       "MOVES_OPEN_MAX",
       "MOVE_PARTS_MAX",
