@@ -22,14 +22,14 @@ export class MigrationPolicy {
   }
 
   tick(): void {
-    const { groups, routes } = this.#context;
+    const { groups } = this.#context;
     const decided = this.#context.group(0).hosted?.migrations;
     if (decided === undefined || decided.size === 0) return;
     for (const group of groups) {
       if (group.hosted?.leads !== true) continue;
       for (const [tenant, migration] of decided) {
         const action = nextAction(group, tenant, migration);
-        if (action === null || foreignNameError(routes.map, "tenant", tenant) !== null) continue;
+        if (action === null || !this.#isServed(tenant)) continue;
         const operation = { kind: "migration", tenant, action } as const;
         const { version } = group.summary.ownership;
         const key = group.id * STATE_DATABASES + migration.db;
@@ -37,6 +37,16 @@ export class MigrationPolicy {
         this.#guard.writeIfIdle(group, sent, { key });
       }
     }
+  }
+
+  /** False while a tenant is being restored or deleted, or after a split took it. A group could then ignore each action. */
+  #isServed(tenant: string): boolean {
+    const { catalog, routes } = this.#context;
+    return (
+      catalog.tenant(tenant)?.has("open") === true &&
+      this.#context.group(0).hosted?.restoreStage !== "loading" &&
+      foreignNameError(routes.map, "tenant", tenant) === null
+    );
   }
 }
 

@@ -3,7 +3,8 @@ import type { FastifyRequest } from "fastify";
 import { DATABASES } from "../base/limits.ts";
 import type { ServerPort } from "../commands/server-port.ts";
 import { isTenantDatabase, shownDatabase } from "../machine/namespace.ts";
-import { databaseOf } from "../machine/access/tenants.ts";
+import { databaseOf, type TenantRecord } from "../machine/access/tenants.ts";
+import { isClosed, migrationOf } from "../machine/migration/state.ts";
 import { seesAllTenants, selectableDatabases } from "./login.ts";
 import { problemOf, ProblemError } from "./problem.ts";
 
@@ -39,10 +40,17 @@ export function scopeOf(
   const tenants = new Map(
     (hasTenants ? server.tenants.records() : [])
       .filter(([name]) => server.foreign.tenantError(name) === null)
+      .filter(([, record]) => !isInRedis(record))
       .map(([name, record]) => [databaseOf(record), name]),
   );
   const own = isOne ? [db] : foreign === null ? selectableDatabases(request, server) : [];
   return { databases: [...own, ...tenants.keys()].sort((a, b) => a - b), tenants };
+}
+
+/** A closed tenant would fail the request for all others. The keys that it may still have are no locks. */
+function isInRedis(record: TenantRecord): boolean {
+  const migration = migrationOf(record);
+  return migration !== null && isClosed(migration) && migration.phase !== "leaving-paxlock";
 }
 
 /** Leaves out the empty databases. The first one always stays, so that a command checks the user's permissions. */

@@ -48,23 +48,19 @@ suite("cluster/tenant migration", (test) => {
         encodeKeyRecord({ key, ttl: "600000", command: "hset", args: ["me", "1"], fieldTtls: [] }),
       );
       const loads = [];
-      console.time("load");
       while (texts.length > 0) loads.push(migrate("LOAD", 2, ...texts.splice(0, 1000).flat()));
       await Promise.all(loads);
-      console.timeEnd("load");
       await set(2, "paxlock");
       await move(admin, "SLOTS", "0-3000", "TENANT", "app", "TO", 2);
 
       await set(3, "draining");
       await set(4, "leaving-paxlock");
       const dumped: string[] = [];
-      console.time("dump");
       for (let cursor = "0", isFirst = true; isFirst || cursor !== "0"; isFirst = false) {
         const [next, page] = (await migrate("DUMP", 5, cursor)) as [string, string[]];
         for (const { key } of decodeKeyRecords(page) ?? []) dumped.push(key);
         cursor = next;
       }
-      console.timeEnd("dump");
       assert.equal(dumped.sort(), keys.sort());
 
       await set(5, "paxlock");

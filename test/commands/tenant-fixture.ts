@@ -5,6 +5,7 @@ import { machineCommands } from "../../src/commands/machine-commands.ts";
 import type { Plan } from "../../src/commands/plan.ts";
 import type { ServerPort } from "../../src/commands/server-port.ts";
 import { planCommand } from "../../src/commands/table.ts";
+import { databaseOf } from "../../src/machine/access/tenants.ts";
 import { elementOperation } from "../../src/machine/locks/pops/elements.ts";
 import type { Operation } from "../../src/machine/operation.ts";
 import { evalOperation } from "../../src/machine/operation.ts";
@@ -36,6 +37,17 @@ export class Cluster extends Rig {
       sha1: HASHES.sha1,
       tenants: {
         ...fakeServer().tenants,
+        database: (name) => {
+          const record = this.machine.inspect.tenant(name);
+          return record === null ? null : databaseOf(record);
+        },
+        rate: (db) => {
+          const { inspect } = this.machine;
+          const name = inspect
+            .tenantNames()
+            .find((one) => this.server.tenants.database(one) === db);
+          return name === undefined ? null : { name, rate: Infinity };
+        },
         usage: (db) => {
           const { keys: locks, waiters, bytes } = this.machine.inspect.counts(db);
           return { ...fakeServer().tenants.usage(db), locks, waiters, bytes };

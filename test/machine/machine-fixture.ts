@@ -93,7 +93,10 @@ export class ProgramEngine implements ScriptEngine {
 /** "Parses" a step; it runs in the script's db whatever db it names. */
 export const programCommands: MachineCommands = {
   execute: machineCommands.execute,
-  parse([text = ""], db) {
+  parse(args, db, level, access) {
+    // A program's step is one text. The machine itself parses ordinary commands when it loads a migration's keys.
+    if (args.length > 1) return machineCommands.parse(args, db, level, access);
+    const [text = ""] = args;
     const step = decode(text) as Step | PublishStep;
     if (step.kind === "select") return { kind: "select", db: step.db };
     if (step.kind === "time") return { kind: "time" };

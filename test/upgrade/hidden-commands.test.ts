@@ -42,6 +42,7 @@ const JSON_WRITERS = [
   ...["outbox", "secrets", "settings"].map((name) => `machine/history/${name}.ts`),
   "machine/keyspace/tenant-quotas.ts",
   "machine/locks/pops/elements.ts",
+  "machine/migration/state.ts",
   ...["map-operations", "ownership", "packet"].map((name) => `machine/moves/${name}.ts`),
   "machine/old-data/pop-arguments.ts",
   ...["horizons", "moved-receipts"].map((name) => `machine/receipts/${name}.ts`),

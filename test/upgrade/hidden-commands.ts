@@ -23,7 +23,8 @@ import {
   READ_MAP,
 } from "../../src/machine/moves/map-operations.ts";
 import { moveOperation } from "../../src/machine/moves/move-steps.ts";
-import type { Operation } from "../../src/machine/operation.ts";
+import type { MigrationPhase } from "../../src/base/migration.ts";
+import type { Operation, OperationOf } from "../../src/machine/operation.ts";
 import type { SplitEdit } from "../../src/machine/split/steps.ts";
 import { splitOperation } from "../../src/machine/split/steps.ts";
 import type { RestoreStep } from "../../src/machine/restore/steps.ts";
@@ -522,6 +523,40 @@ function tenantUsage(log: Recorder): void {
   for (const key of ["lock", "other"]) log.command(`set ${key} owner px 9000`, db);
 }
 
+function migration(log: Recorder): void {
+  const db = 40;
+  const run = (action: OperationOf<"migration">["action"]): void =>
+    void log.run({ kind: "migration", tenant: "team", action });
+  const change = (expected: number, phase: MigrationPhase): void =>
+    run({
+      ...{ name: "set", expected, phase, owner: "me", login: "l-", plan: expected ? "" : "p" },
+      ...{ patienceMs: 2_000, floorMs: 5_000, isChecked: true },
+    });
+  const fields = `database ${db} id 0.1 groups 1 open yes exact yes`;
+  log.run(command(true, ...`tenant set team adopt ${fields}`.split(" ")));
+  run({ name: "check", step: 0 });
+  change(0, "redis");
+  log.command("set lock owner", db);
+  change(1, "leaving-redis");
+  run({ name: "clear", db, step: 2 });
+  const records = [
+    { key: "lock", ttl: "900", command: "set", args: ["owner"], fieldTtls: [] },
+    { key: "hash", ttl: "", command: "hset", args: ["f", "v"], fieldTtls: ["f", "800"] },
+  ] as const;
+  run({ name: "load", db, step: 2, records });
+  change(2, "paxlock");
+  change(3, "draining");
+  change(4, "leaving-paxlock");
+  run({ name: "dump", db, step: 5, after: null });
+  run({ name: "expire", step: 5 });
+  const state = { step: 6, phase: "paxlock", owner: "", login: "l-" } as const;
+  run({
+    ...{ name: "adopt", id: "0.1" },
+    migration: { ...state, deadlineMs: 0, floorMs: 0, isTimedOut: true },
+  });
+  run({ name: "show", withPlan: true });
+}
+
 function nodeIds(log: Recorder): void {
   for (const request of ["a", "b", "a"]) {
     log.run({ kind: "new-node-id", requestId: request, above: 15, members: [1, 2, 15] });
@@ -682,4 +717,5 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "level-hold", level: 17, run: levelHold },
   { name: "slots-move-arrivals", level: 18, run: moves },
   { name: "history-secrets", level: 19, run: historySecrets },
+  { name: "migration", level: 19, run: migration },
 ];

@@ -2,9 +2,11 @@
 import {
   KEY_BYTES_MAX,
   MIGRATION_NAME_BYTES_MAX,
+  MIGRATION_PAGE_KEYS,
   MIGRATION_PLAN_BYTES_MAX,
   MIGRATION_REPORT_BYTES_MAX,
   MIGRATION_WAIT_MS_MAX,
+  WRITE_ARGUMENTS_MAX,
 } from "../../base/limits.ts";
 import type { KeyRecord, SideReply } from "../../base/migration.ts";
 import { decodeKeyRecords, MIGRATION_PHASES, reportChannel } from "../../base/migration.ts";
@@ -57,8 +59,12 @@ function decode(reply: Reply): readonly [Migration, string] {
   return [JSON.parse(text) as Migration, extra];
 }
 
+/** A stored migration proves the level, which a new or unreachable group may not report yet. */
 function levelError(server: ServerPort): ErrorReply | null {
-  return server.featureLevel() < FEATURES.migrations ? levelNotInUse(FEATURES.migrations) : null;
+  const isInUse =
+    server.featureLevel() >= FEATURES.migrations ||
+    server.tenants.records().some(([, record]) => record.has("migration"));
+  return isInUse ? null : levelNotInUse(FEATURES.migrations);
 }
 
 function databaseOf(tenant: string, server: ServerPort): number | ErrorReply {
@@ -149,8 +155,11 @@ interface Target {
 }
 
 function planLoad(tenant: string, target: Target, texts: readonly string[]): Plan {
+  if (texts.length > WRITE_ARGUMENTS_MAX) return answer(errors.TOO_MANY_WRITE_ARGUMENTS);
   const records = decodeKeyRecords(texts);
   if (records?.every(isWellFormed) !== true) return answer(errors.MALFORMED_KEY_RECORD);
+  if (records.length > MIGRATION_PAGE_KEYS)
+    return answer(errors.outOfBounds("the number of keys", 0, MIGRATION_PAGE_KEYS));
   const error = requestError(NO_TEXTS, texts);
   if (error !== null) return answer(error);
   return inEveryGroup(tenant, { name: "load", ...target, records }, (replies) => {
@@ -164,8 +173,7 @@ function isWellFormed({ key, ttl, command, args, fieldTtls }: KeyRecord): boolea
   const isTtl = (text: string): boolean => /^[1-9]\d*$/.test(text);
   if (key.length > KEY_BYTES_MAX || (ttl !== "" && !isTtl(ttl))) return false;
   if (command === "set" && args.length !== 1) return false;
-  if (command === "zadd" && /^[a-z]{2,4}$/i.test(args[0] ?? "") && !/^inf$/i.test(args[0] ?? ""))
-    return false;
+  if (command === "zadd" && /^(nx|xx|gt|lt|ch|incr)$/i.test(args[0] ?? "")) return false;
   if (fieldTtls.length === 0) return true;
   const fields = new Set(args.filter((_, at) => at % 2 === 0));
   const arePairs = fieldTtls.every((text, at) => (at % 2 === 0 ? fields.has(text) : isTtl(text)));
@@ -247,7 +255,8 @@ export const tenantMigrateSpecs: readonly CommandSpec[] = [
     name: "tenant|migrate",
     arity: -5,
     onSwitch: ([, , , verb = ""]) => (verb.toLowerCase() === "dump" ? "plain" : "tied"),
-    summary: "Runs one step of paxlock migrate",
+    summary: "Internal: sent by paxlock migrate. DUMP returns the values of the tenant's keys",
+    revealedKeys: () => "*",
     complexity: "O(N) in the number of the tenant's keys",
     arguments: [
       string("name"),

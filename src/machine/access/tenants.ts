@@ -14,7 +14,7 @@ import { NO_OPTIONS } from "../locks/lock-records.ts";
 import { isTenantDatabase } from "../namespace.ts";
 import type { ClusterRecord } from "./records.ts";
 import { findRecord, recordNames, removeRecord, writeRecord } from "./records.ts";
-import { keepingNewerMigration, withoutPlan } from "../migration/state.ts";
+import { keepingMigration, withoutPlan } from "../migration/state.ts";
 
 export type TenantRecord = ClusterRecord;
 
@@ -69,7 +69,7 @@ export function adoptTenant(keyspace: Keyspace, name: string, record: TenantReco
   const own = findTenant(keyspace, name);
   if (own?.get("emptied") !== id) clearDatabase(keyspace, db);
   keyspace.quotas.limitsChanged(db);
-  writeTenant(keyspace, name, new Map([...keepingNewerMigration(record, own), ["emptied", id]]));
+  writeTenant(keyspace, name, new Map([...keepingMigration(record, own), ["emptied", id]]));
 }
 
 /** Clears a tenant's database and deletes its record. */

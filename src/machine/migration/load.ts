@@ -26,8 +26,8 @@ export function clear(keyspace: Keyspace, db: number): Reply {
 }
 
 /**
- * Creates or replaces keys, each with a transaction of ordinary commands, so that the tenant's limits apply. Returns the
- * number of keys, or the error of the first one that it could not store. That key is then absent.
+ * Creates or replaces the keys that the group owns. Each is a transaction of ordinary commands, so that the tenant's limits
+ * apply. Returns the number of keys, or the error of the first one that could not be stored. That key is then absent.
  */
 export function load(
   keyspace: Keyspace,
@@ -37,21 +37,18 @@ export function load(
 ): Reply {
   const { client } = keyspace;
   keyspace.client = encodeClient({ ...describeClient(client), name: IMPORT_CLIENT_NAME });
-  let error: ErrorReply | null = null;
-  for (const record of records) {
-    // The sender counts the keys, and notices one that no group has stored.
-    if (!keyspace.ownership.owns(db, record.key)) error = NOT_A_LOADED_RECORD;
-    else {
-      release(keyspace, keyspace.lookup(db, record.key));
-      error = create(keyspace, db, record, host);
-      if (error !== null) release(keyspace, keyspace.lookup(db, record.key));
-    }
+  const own = records.filter(({ key }) => keyspace.ownership.owns(db, key));
+  let reply: Reply = own.length;
+  for (const record of own) {
+    release(keyspace, keyspace.lookup(db, record.key));
+    const error = create(keyspace, db, record, host);
     if (error === null) continue;
-    error = keyNotLoaded(record.key, error);
+    release(keyspace, keyspace.lookup(db, record.key));
+    reply = keyNotLoaded(record.key, error);
     break;
   }
   keyspace.client = client;
-  return error ?? records.length;
+  return reply;
 }
 
 function release(keyspace: Keyspace, item: Item | null): void {

@@ -52,17 +52,12 @@ export function withoutPlan(record: ClusterRecord | null): (readonly [string, st
   return [...(record ?? [])].filter(([field]) => field !== "plan");
 }
 
-/** [T1] Returns `copy` with the migration of the group's `own` record, unless that is older or another tenant's. */
-export function keepingNewerMigration(
-  copy: ClusterRecord,
-  own: ClusterRecord | null,
-): ClusterRecord {
-  const migration = migrationOf(own);
-  if (own === null || migration === null || own.get("id") !== copy.get("id")) return copy;
-  const isNewer = migration.step >= (migrationOf(copy)?.step ?? 0);
-  const merged = isNewer ? withMigration(copy, migration) : new Map(copy);
-  const plan = own.get("plan");
-  return plan === undefined ? merged : merged.set("plan", plan);
+/** [T1] Returns a record from TENANT SET with the migration of the group's `own` record of that tenant. */
+export function keepingMigration(copy: ClusterRecord, own: ClusterRecord | null): ClusterRecord {
+  if (own === null || own.get("id") !== copy.get("id")) return copy;
+  const isKept = ([field]: readonly [string, string]): boolean =>
+    field === "migration" || field === "plan";
+  return new Map([...[...copy].filter((pair) => !isKept(pair)), ...[...own].filter(isKept)]);
 }
 
 /** [T6] Returns a record from a backup as it is restored. The locks may have moved since the backup. */
