@@ -1,6 +1,6 @@
 /** Passes planned commands to a replica: the counterpart of `server/dispatcher.ts`, without a connection. */
 import { END_OF_CURSOR, parseCursor, planPage } from "../../src/commands/cursor.ts";
-import type { EveryGroupPlan, GroupPlan, Plan } from "../../src/commands/plan.ts";
+import type { EveryGroupPlan, GroupPlan, Plan, StepsPlan } from "../../src/commands/plan.ts";
 import type { LockListOperation } from "../../src/machine/locks/lock-operation.ts";
 import type { Operation, ScanOperation } from "../../src/machine/operation.ts";
 import { isWrite } from "../../src/machine/operations/table.ts";
@@ -8,7 +8,7 @@ import { isMoved } from "../../src/machine/replies/results.ts";
 import type { NodeCore } from "../../src/core/node-core.ts";
 import type { RoutedSink } from "../../src/router/lane.ts";
 import { NO_GROUP } from "../../src/router/routes.ts";
-import { sendToAll, sendToGroup } from "../../src/server/group-plans.ts";
+import { runSteps, sendToAll, sendToGroup } from "../../src/server/group-plans.ts";
 import { slotsPort } from "../../src/server/discovery/slots-port.ts";
 
 /** One step of SCAN or LOCK.LIST: its plan depends on the node that is asked. */
@@ -22,6 +22,7 @@ export type Ask =
   | { readonly kind: "operation"; readonly operation: Operation }
   | GroupPlan
   | EveryGroupPlan
+  | StepsPlan
   | PageAsk;
 
 /** `isFirst`: no earlier command of the connection waits for its answer. */
@@ -39,6 +40,9 @@ export function dispatch(core: NodeCore, ask: Ask, sink: RoutedSink, isFirst = t
       else sink.resolve(refusal);
       return;
     }
+    case "steps":
+      runSteps(core, ask, sink);
+      return;
     case "page": {
       const plan = pagePlan(core, ask);
       if (plan.kind === "group" || plan.kind === "every-group") dispatch(core, plan, sink);

@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import { EXIT, minimise, runOnce } from "./outcome.ts";
 import { options, passed } from "./short-runs.ts";
 import { DRIFT_BEYOND, FAULT_KINDS } from "./swarm.ts";
-import { Tally } from "./tally.ts";
+import { OF_MIGRATIONS, Tally } from "./tally.ts";
 import { suite } from "../support/suite.ts";
 
 suite(
@@ -18,6 +18,14 @@ suite(
       });
       for (const kind of ["rolled back", "over rate", "over quota"] as const)
         assert.ok(tally.of(kind) > 0, kind);
+    });
+
+    test("[T1 T2 T3 T4 T5] one side has a tenant's keys while commands move them, die and freeze", () => {
+      const given = { migration: true, moves: true, groups: 2, nodes: 3, faults: FAULT_KINDS };
+      const load = { clients: 1, lockClients: 0, ticks: 3_000 };
+      const total = new Tally();
+      for (const seed of ["there", "back"]) total.merge(passed(seed, { ...given, ...load }).tally);
+      for (const kind of OF_MIGRATIONS) assert.ok(total.of(kind) > 0, kind);
     });
 
     test("resent commands run at most once, under faults, moves and the loss of a group", () => {

@@ -45,6 +45,9 @@ const PACED = ["--paced", "--groups=1", "--faults=none"] as const;
 /** Small runs in which followers answer early. */
 const EARLY = ["--early", "--short", "--nodes=3", "--reads=quorum", "--no-moves"] as const;
 
+/** Small runs in which a tenant moves between Redis and Paxlock. */
+const MIGRATION = ["--migration", "--moves", "--groups=2", "--clients=1", "--ticks=3000"] as const;
+
 /** Clients that wait for elements of lists. */
 const ELEMENTS = ["--lock-clients=0", "--element-clients=8"] as const;
 
@@ -2368,5 +2371,19 @@ export const MUTANTS: readonly Mutant[] = [
     find: "watched: [{ db, key, version: versionOfItem(item) }],",
     replace: "watched: [],",
     scenario: { file: "machine/locks/lease-extension.test.ts", title: "a late extension" },
+  },
+  {
+    title: "a stale LOAD or CLEAR changes a tenant's keys [T4]",
+    file: "machine/migration/operation.ts",
+    find: "if (!keyspace.ownsPartOf(db)) return null;",
+    replace: 'if (name !== "dump" || !keyspace.ownsPartOf(db)) return null;',
+    flags: MIGRATION,
+  },
+  {
+    title: "a closed tenant serves its keys [T2]",
+    file: "machine/executor.ts",
+    find: "closed.size > 0 ?",
+    replace: "closed.size > 1 ?",
+    flags: MIGRATION,
   },
 ];

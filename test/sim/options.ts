@@ -76,6 +76,7 @@ export const USAGE = `npm run sim -- [flags]
                      must then make no move for --minutes of simulated time. Default 60 minutes
   --scripts          pipelines have scripts that use undeclared keys
   --tenant           a tenant runs into its limits, as in an eighth of all runs
+  --migration        operators move a tenant between Redis and Paxlock
   --collections      clients keep locks in hashes and sorted sets
   --fields           clients keep locks in hash fields with their own TTLs
   --numbered         lock clients number their requests, and some arrive late
@@ -142,6 +143,7 @@ export function readFlags(args: readonly string[]): Flags | string {
         split: { type: "boolean" },
         scripts: { type: "boolean" },
         tenant: { type: "boolean" },
+        migration: { type: "boolean" },
         collections: { type: "boolean" },
         fields: { type: "boolean" },
         numbered: { type: "boolean" },
@@ -221,6 +223,7 @@ class Reader {
       "damage",
       "preference",
       "upgrades",
+      "migration",
       "collections",
       "fields",
       "numbered",

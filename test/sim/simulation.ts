@@ -100,6 +100,7 @@ import { Turnover } from "./turnover.ts";
 import { UpgradeRun } from "./upgrade-run.ts";
 import { startFileDamage } from "./file-damage.ts";
 import { startStateScans } from "./state-scans.ts";
+import { MigrationRun } from "./migration-run.ts";
 
 export interface RunOptions {
   readonly seed: string;
@@ -151,6 +152,7 @@ export class Simulation implements World, FaultyWorld {
   readonly network: Network;
   readonly cluster: World["cluster"];
   readonly faults: readonly Fault[];
+  readonly olderOdds: number;
   readonly #root: Prng;
   readonly #nodes: SimNode[] = [];
   readonly clients: Clients;
@@ -158,6 +160,7 @@ export class Simulation implements World, FaultyWorld {
   readonly elementClients: ElementClients;
   readonly #soleClient: SoleClient;
   readonly #tenantClient: TenantClient;
+  readonly #migration: MigrationRun;
   readonly #redlock: RedlockClients;
   readonly #resends: ResendRun;
   readonly historyRun: HistoryRun | null;
@@ -218,6 +221,8 @@ export class Simulation implements World, FaultyWorld {
     this.#root = new Prng(options.seed);
     this.swarm = drawSwarm(this.#root.split("swarm"), options.given);
     const { swarm, events, tally } = this;
+    // A migration waits until the last node is upgraded.
+    this.olderOdds = swarm.migration === true ? 16 : 4;
     this.trace = new Trace(options.trace, options.write);
     this.network = new Network(events, this.#root.split("network"), {
       options: {
@@ -338,6 +343,7 @@ export class Simulation implements World, FaultyWorld {
     this.#emptyDisks = new EmptyDisks(this, this.#root.split("empty disks"));
     this.#soleClient = new SoleClient(this, this.#root.split("sole client"));
     this.#tenantClient = new TenantClient(this, this.#root.split("tenant client"));
+    this.#migration = new MigrationRun(this, this.#root.split("migration"));
     this.#redlock = new RedlockClients(this, this.#root.split("redlock"), this.#injector);
     this.#resends = new ResendRun(this, this.#root.split("resends"));
     const inUse = [
@@ -471,6 +477,7 @@ export class Simulation implements World, FaultyWorld {
     this.lockClients.start();
     this.elementClients.start();
     if (this.swarm.tenant) this.#tenantClient.start();
+    if (this.swarm.migration === true) this.#migration.start();
     const collections = new CollectionClients(this, this.#root.split("collection clients"));
     collections.start();
     const crowd = new CrowdClients(this, this.#root.split("crowd"));
@@ -502,6 +509,7 @@ export class Simulation implements World, FaultyWorld {
     this.elementClients.stopped = true;
     this.#soleClient.stopped = true;
     this.#tenantClient.stopped = true;
+    this.#migration.stopped = true;
     collections.stopped = true;
     crowd.stopped = true;
     preference.isStopped = true;
@@ -961,7 +969,7 @@ export class Simulation implements World, FaultyWorld {
     if (this.elementClients.pending > 0) return "clients of elements have no answer";
     if (this.#soleClient.pending) return "the client with a database of its own has no answer";
     if (this.#resends.isBusy) return "streams have commands without an answer";
-    const busy = this.#injector.unrest() ?? this.#split?.unrest() ?? null;
+    const busy = this.#injector.unrest() ?? this.#split?.unrest() ?? this.#migration.unrest();
     if (busy !== null) return busy;
     for (let group = 0; group < this.#groups; group += 1) {
       const indexes = new Set<LogIndex>();

@@ -92,6 +92,8 @@ export interface Swarm {
   readonly moves: boolean;
   /** A tenant with limits takes locks too, see `tenant-client.ts`. */
   readonly tenant: boolean;
+  /** Operators move a tenant between Redis and Paxlock, see `migration-run.ts`. */
+  readonly migration?: boolean;
   /** SET NX clients wait in the queues of the lock clients, see `polling-clients.ts`. */
   readonly polling: boolean;
   /** A crowd of clients makes leaders pace their entries, see `crowd-clients.ts`. */

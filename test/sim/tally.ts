@@ -207,6 +207,11 @@ const KINDS = [
   "ties across a split",
   "faults aimed at a split",
   "tenant locks verified",
+  "moves to Paxlock",
+  "moves to Redis",
+  "migrations timed out",
+  "stale migration steps",
+  "closed requests",
   "quiet locks kept",
   "feed events checked",
   "remote writes",
@@ -292,9 +297,19 @@ export const OF_SPLITS: readonly Count[] = [
   "tenant locks verified",
 ];
 
+/** `features.long.ts` checks these. */
+export const OF_MIGRATIONS: readonly Count[] = [
+  "moves to Paxlock",
+  "moves to Redis",
+  "migrations timed out",
+  "stale migration steps",
+  "closed requests",
+];
+
 /** The counts that may stay zero. */
 const OPTIONAL: ReadonlySet<Count> = new Set<Count>([
   ...OF_SPLITS,
+  ...OF_MIGRATIONS,
   ...OF_DISASTERS,
   ...OF_REAL_CLIENTS,
   ...OF_AGENTS,

@@ -4,6 +4,7 @@ import { slotsOf } from "../../../src/machine/operations/table.ts";
 import { isQueued } from "../lock-history.ts";
 import type { Checker, Step, Transfer } from "./checker.ts";
 import { Violation } from "./checker.ts";
+import { isError } from "../../../src/base/reply.ts";
 
 type Applied = Extract<Step, { kind: "applied" }>;
 
@@ -26,7 +27,8 @@ export class MovedLeases implements Checker {
   ): void {
     const later = entry.operations.slice(index + 1);
     // Later operations in the same entry may have changed or removed a key.
-    if (later.some(({ kind }) => kind === "flush" || kind === "eval")) return;
+    if (later.some(({ kind }) => kind === "flush" || kind === "eval" || kind === "migration"))
+      return;
     if ([...(transfers ?? [])].some(([at, { way }]) => at > index && way === "out")) return;
     const changed = new Set(later.flatMap(slotsOf));
     for (const row of packet.rows) {
@@ -36,6 +38,8 @@ export class MovedLeases implements Checker {
       const { db, key, deadlineMs } = row;
       const before = deadlineMs === 0 ? Infinity : deadlineMs - packet.nowMs;
       const ttl = machine.read({ kind: "ttl", db, key, unit: "ms", absolute: false }, entry);
+      // A tenant that a migration has closed shows no TTL.
+      if (isError(ttl) && /^CLOSED |paxlock migrate/.test(ttl.text)) continue;
       const after = ttl === -1 ? Infinity : Number(ttl);
       if (after >= before && (after === Infinity) === (before === Infinity)) continue;
       const what = `${key} has left with ${before} ms, and has ${after} ms in group ${group}`;
