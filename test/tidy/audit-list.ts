@@ -198,6 +198,18 @@ export const FEATURE_PARTS: readonly Part[] = [
     test: SIMULATOR,
     bug: "a restored cluster gets no write freeze",
   },
+  {
+    title: "Migration from Redis",
+    claim: "A tenant grants nothing while Redis may, and each copy is complete.",
+    labels: "T1 T2 T3 T4 T5 T6",
+    files: {
+      "machine/migration": "state decide adopt closed operation load dump",
+      "commands/access": "tenant-migrate",
+      router: "every-group",
+    },
+    test: SIMULATOR,
+    bug: "a stale LOAD or CLEAR changes a tenant's keys [T4]",
+  },
 ];
 
 export const EXCLUSIONS: readonly Exclusion[] = [

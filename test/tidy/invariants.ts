@@ -29,6 +29,7 @@ export const INVARIANT_SUBJECTS: Readonly<Record<string, string>> = {
   Q: "replica checks",
   R: "restore",
   S: "streams and receipts",
+  T: "a tenant's move from Redis",
   U: "migration of old states",
   V: "Redlock votes",
   W: "`WATCH` of missing keys",
