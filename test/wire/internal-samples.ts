@@ -9,6 +9,7 @@ import { moveOperation } from "../../src/machine/moves/move-steps.ts";
 import type { SplitEdit } from "../../src/machine/split/steps.ts";
 import { splitOperation } from "../../src/machine/split/steps.ts";
 import type { LoadedRecord } from "../../src/machine/restore/fields.ts";
+import type { Operation, OperationOf } from "../../src/machine/operation.ts";
 
 const request = { session: "session", node: 2, boot: 3, request: 300 };
 const asker = { ...request, address: "10.0.0.1:4000" };
@@ -348,26 +349,32 @@ export const migrationEntry: Entry = {
     [
       { name: "show", withPlan: true },
       {
-        ...{ name: "set", expected: 300, phase: "draining", owner: "me", login: "l-", plan: "p" },
+        name: "set",
+        phase: "draining",
+        ...{ expected: 300, owner: "me", login: "l-", plan: "p" },
         ...{ patienceMs: 2_000, floorMs: 5_000, isChecked: true },
       },
       { name: "expire", step: 301 },
       { name: "check", step: 302 },
       {
-        ...{ name: "adopt", id: "0.1" },
+        name: "adopt",
+        id: "0.1",
         migration: {
-          ...{ step: 303, phase: "restored", owner: "me", login: "l-" },
+          phase: "restored",
+          ...{ step: 303, owner: "me", login: "l-" },
           ...{ deadlineMs: 70_000, floorMs: 5_000, isTimedOut: true },
         },
       },
       { name: "clear", db: 40, step: 304 },
       {
-        ...{ name: "load", db: 40, step: 305 },
+        name: "load",
+        db: 40,
+        step: 305,
         records: [{ key: "k", ttl: "9", command: "hset", args: ["f", "v"], fieldTtls: ["f", "8"] }],
       },
       { name: "dump", db: 40, step: 306, after: "k" },
-    ] as const
-  ).map((action) => ({ kind: "migration", tenant: "team", action })),
+    ] satisfies OperationOf<"migration">["action"][]
+  ).map((action): Operation => ({ kind: "migration", tenant: "team", action })),
 };
 
 export const resentReadEntry: Entry = {
