@@ -280,7 +280,7 @@ export class CommandQueue {
     }
     const windows = Object.values(this.#windows);
     const { budget } = this.#ports;
-    budget.spend(() => {
+    budget.spend("fair", () => {
       while (windows.some((window) => this.#startNext(window, nowMs)))
         if (!budget.hasTime()) return this.#serveSoon();
     });

@@ -186,9 +186,9 @@ export class Intake {
     const sharedMax = this.isShared() ? SHARED_OVERDUE_PER_MS * iterationMs : Infinity;
     this.#overdueLeft = Math.min(sharedMax, OVERDUE_COMMANDS_MAX);
     const isOverloaded = this.overload.isOn(nowMs);
-    this.budget.spend(() => this.#serveYielding());
-    this.budget.spend(() => this.#servePipelines(isOverloaded));
-    if (isOverloaded) this.budget.spend(() => this.#serveOverdue(nowMs));
+    this.budget.spend("intake", () => this.#serveYielding());
+    this.budget.spend("intake", () => this.#servePipelines(isOverloaded));
+    if (isOverloaded) this.budget.spend("intake", () => this.#serveOverdue(nowMs));
   }
 
   #serveYielding(): void {

@@ -600,7 +600,7 @@ suite("server/admission/overload", (test) => {
     while (stage.started < clients.length) counts.push(await stage.iterate(0));
     await stage.drain(clients, 0);
 
-    assert.ok(Math.max(...counts) <= TURN_MS.most + 2 * TURN_MS.least, counts.join());
+    assert.ok(Math.max(...counts) <= TURN_MS.most.intake + 2 * TURN_MS.least, counts.join());
     assert.is(count(clients, "+OK"), clients.length);
   });
 
