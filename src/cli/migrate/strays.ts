@@ -15,6 +15,9 @@ const SHOWN_MAX = 20;
 const KEYLESS =
   /^(?:[ps]?(?:un)?subscribe|s?publish|ping|echo|auth|hello|select|client|scan|keys|script|acl|info|command)$/i;
 
+/** Redisson reads these keys when it starts, to detect a Redis Cluster, and ignores a denial. */
+const PROBE_KEYS = ["test1", "test2"];
+
 /** Watches Redis, and describes each client that uses a lock key without the relay. */
 export async function directClients(source: Source, durationMs: Millis): Promise<string[]> {
   const clients = new Map<string, Partial<Record<string, string>>>();
@@ -86,7 +89,8 @@ export async function deniedKeys(source: Source): Promise<string[]> {
     const field = (name: string): string =>
       items.find((_, at) => at % 2 === 1 && items[at - 1] === name) ?? "";
     const isRelay = source.isOurs(field("username")) && field("reason") === "key";
-    return isRelay && !source.keys.has(field("object")) ? field("object") : [];
+    const key = field("object");
+    return isRelay && !source.keys.has(key) && !PROBE_KEYS.includes(key) ? key : [];
   });
   if (keys.length === 0) return [];
   const shown = [...new Set(keys)].slice(0, SHOWN_MAX).map(keyText).join(", ");
