@@ -133,6 +133,31 @@ async function leavePortToRedis(host: SystemdHost): Promise<void> {
   await assertLockIsHeld(host, 6300);
 }
 
+/** The agent reads the relay's files and reaches Redis from inside its sandbox. */
+async function moveFromRedis(host: SystemdHost): Promise<void> {
+  const url = "rediss://127.0.0.1:6390";
+  const files = (prefix: string): string =>
+    `--${prefix}-ca-cert-file r.pem --${prefix}-cert-file r.pem --${prefix}-key-file r.key`;
+  const migrate = (action: string): string =>
+    `paxlock migrate ${action} billing ${url} ${files("source")} --yes ${ADMIN}`;
+  const client = 'redis-cli --no-auth-warning -u "$(cat app-billing/url)"';
+  await host.run(`paxlock init 127.0.10.1 --tls-port 6400; sh node-1/install.sh --bootstrap
+openssl req -x509 -newkey rsa:2048 -nodes -keyout r.key -out r.pem -subj /CN=r -addext subjectAltName=IP:127.0.0.1
+touch users.acl
+systemd-run --working-directory /root redis-server --port 6391 --tls-port 6390 --aclfile users.acl \\
+  --tls-ca-cert-file r.pem --tls-cert-file r.pem --tls-key-file r.key
+paxlock app create billing --agent-port 6300 --relay ${url} ${files("relay")} ${ADMIN}
+${migrate("prepare")} --match job
+sh app-billing/install.sh`);
+  assert.is(await host.run(`${client} SET job first NX; redis-cli -p 6391 GET job`), "OK\nfirst");
+  assert.match(
+    await host.run(`${migrate("move")} --watch 0 --max-pause 20s`),
+    "Moved 1 key to Paxlock",
+  );
+  await host.run(migrate("finish"));
+  assert.is(await host.run(`redis-cli -p 6391 DBSIZE; ${client} GET job`), "0\nfirst");
+}
+
 async function cleanUp(host: SystemdHost): Promise<void> {
   for (const name of ["billing", "shop"])
     await host.run(block(`disable --now ${AGENT}`).replaceAll("billing", name));
@@ -166,6 +191,14 @@ suite(
         await addSecondApplication(host);
         await leavePortToRedis(host);
         await cleanUp(host);
+      });
+    });
+
+    test("an agent relays to a Redis with TLS until its locks have moved", async () => {
+      const mounts = { "/opt/new": fileURLToPath(new URL("../../", import.meta.url)) };
+      await withSystemdHost(mounts, async (host) => {
+        await useRelease(host, "new");
+        await moveFromRedis(host);
       });
     });
   },

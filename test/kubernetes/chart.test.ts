@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import type { StatefulSet } from "kubernetes-types/apps/v1.d.ts";
 import type { Job } from "kubernetes-types/batch/v1.d.ts";
-import type { ConfigMap, PodSpec, Service } from "kubernetes-types/core/v1.d.ts";
+import type { ConfigMap, Service } from "kubernetes-types/core/v1.d.ts";
 import type { NetworkPolicy } from "kubernetes-types/networking/v1.d.ts";
 import type { Role } from "kubernetes-types/rbac/v1.d.ts";
 import ts from "typescript";
@@ -12,7 +12,6 @@ import * as assert from "uvu/assert";
 import { parse } from "yaml";
 import { present } from "../../src/base/assert.ts";
 import { podAt } from "../../src/cli/kubernetes/members.ts";
-import type { SyncSettings } from "../../src/cli/kubernetes/settings.ts";
 import { AGENT_COMMAND } from "../../src/cli/commands/agent.ts";
 import { splitOptions } from "../../src/cli/own-options.ts";
 import type { Configuration } from "../../src/config/configuration.ts";
@@ -22,7 +21,16 @@ import { configurationOf, read } from "../docker/manifest.ts";
 import { printed } from "../sdk/printed.ts";
 import { suite } from "../support/suite.ts";
 import { withTemporaryDirectory } from "../support/temporary-directory.ts";
-import { applicationChart, CHART, find, helm, render, type Resource } from "./chart.ts";
+import {
+  applicationChart,
+  CHART,
+  find,
+  helm,
+  podsIn,
+  render,
+  settingsOf,
+  type Resource,
+} from "./chart.ts";
 
 const EVERYTHING = {
   image: { pullSecrets: ["registry"] },
@@ -80,12 +88,6 @@ function typeErrors(given: readonly Resource[]): string[] {
     .map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, "\n"));
 }
 
-/** Finds the pod specifications at any depth of a resource. */
-function podsIn(value: unknown): PodSpec[] {
-  if (typeof value !== "object" || value === null) return [];
-  return "containers" in value ? [value as PodSpec] : Object.values(value).flatMap(podsIn);
-}
-
 /** Builds the environment of a node as the kubelet does, on a machine without a zone. */
 function nodeOf(resources: readonly Resource[], podName: string): Configuration {
   const [container] = podsIn(find(resources, "StatefulSet"))[0]?.containers ?? [];
@@ -101,11 +103,6 @@ function nodeOf(resources: readonly Resource[], podName: string): Configuration 
     variables[name] = value?.replaceAll(/\$\((\w+)\)/g, expand) ?? field;
   }
   return configurationOf(variables);
-}
-
-function settingsOf(resources: readonly Resource[]): SyncSettings {
-  const [container] = podsIn(find(resources, "Job", "paxlock-sync"))[0]?.containers ?? [];
-  return JSON.parse(container?.args?.[2] ?? "") as SyncSettings;
 }
 
 suite(

@@ -3,8 +3,10 @@ import { execFileSync } from "node:child_process";
 import { cpSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import type { PodSpec } from "kubernetes-types/core/v1.d.ts";
 import * as assert from "uvu/assert";
 import { parseAllDocuments } from "yaml";
+import type { SyncSettings } from "../../src/cli/kubernetes/settings.ts";
 
 export const CHART = fileURLToPath(new URL("../../docker/helm", import.meta.url));
 
@@ -31,6 +33,18 @@ export function find<T>(resources: readonly Resource[], kind: string, name = "")
     .sort((a, b) => a.metadata.name.length - b.metadata.name.length);
   assert.ok(found, `${kind} ${name}`);
   return found as T;
+}
+
+/** Finds the pod specifications at any depth of a resource. */
+export function podsIn(value: unknown): PodSpec[] {
+  if (typeof value !== "object" || value === null) return [];
+  return "containers" in value ? [value as PodSpec] : Object.values(value).flatMap(podsIn);
+}
+
+/** Returns the argument of the chart's Job. */
+export function settingsOf(resources: readonly Resource[]): SyncSettings {
+  const [container] = podsIn(find(resources, "Job", "paxlock-sync"))[0]?.containers ?? [];
+  return JSON.parse(container?.args?.[2] ?? "") as SyncSettings;
 }
 
 /** Builds the chart of the test application from the files in `app`, and returns its path. */

@@ -30,6 +30,7 @@ import org.redisson.config.Config;
 import org.springframework.dao.DataAccessException;
 import org.springframework.data.redis.connection.RedisStandaloneConfiguration;
 import org.springframework.data.redis.connection.jedis.JedisConnectionFactory;
+import org.springframework.data.redis.connection.lettuce.LettuceConnectionFactory;
 import org.springframework.integration.redis.util.RedisLockRegistry;
 import org.springframework.scheduling.concurrent.ThreadPoolTaskScheduler;
 
@@ -162,8 +163,8 @@ public class Driver {
     return Redisson.create(config);
   }
 
-  static RedissonClient redissonAtAgent() {
-    var config = new Config().setLockWatchdogTimeout(LEASE.toMillis()).setNettyHook(new UnlockObserver());
+  static RedissonClient redissonAtAgent(Config config) {
+    config.setNettyHook(new UnlockObserver());
     config.useSingleServer().setAddress(AGENT_URL);
     return Redisson.create(config);
   }
@@ -179,8 +180,20 @@ public class Driver {
     return new JedisConnectionFactory(server);
   }
 
+  /** ShedLock as Spring Boot sets it up. */
+  static Library defaultShedLock() {
+    var connections = new LettuceConnectionFactory(LettuceConnectionFactory.createRedisConfiguration(AGENT_URL));
+    connections.afterPropertiesSet();
+    return shedLock(new RedisLockProvider(connections));
+  }
+
   static Library open(String name) {
-    if (name.equals("Redisson")) return redisson(AGENT_URL == null ? redissonOfRecipe() : redissonAtAgent());
+    if (name.equals("default-Redisson")) return redisson(redissonAtAgent(new Config()));
+    if (name.equals("default-ShedLock")) return defaultShedLock();
+    if (name.equals("Redisson")) {
+      var shortLease = new Config().setLockWatchdogTimeout(LEASE.toMillis());
+      return redisson(AGENT_URL == null ? redissonOfRecipe() : redissonAtAgent(shortLease));
+    }
     var connections = AGENT_URL == null ? SpringLocks.connect() : jedisAtAgent();
     connections.afterPropertiesSet();
     if (name.equals("ShedLock")) return shedLock(new RedisLockProvider.Builder(connections).safeUpdate(true).build());
