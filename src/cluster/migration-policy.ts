@@ -4,9 +4,9 @@
  */
 import { STATE_DATABASES } from "../base/limits.ts";
 import type { Group } from "../group/group.ts";
-import { isOverdue } from "../machine/migration/decide.ts";
 import type { MigrationOperation } from "../machine/migration/operation.ts";
 import type { TenantMigration } from "../machine/migration/state.ts";
+import { isOverdue } from "../machine/migration/state.ts";
 import { guarded } from "../machine/moves/guard.ts";
 import { foreignNameError } from "../machine/split/rules.ts";
 import { namespaceOf } from "../base/slots/key-slots.ts";

@@ -203,7 +203,7 @@ export const FEATURE_PARTS: readonly Part[] = [
     claim: "A tenant grants nothing while Redis may, and each copy is complete.",
     labels: "T1 T2 T3 T4 T5 T6",
     files: {
-      "machine/migration": "state decide adopt closed operation load dump",
+      "machine/migration": "state migrations decide adopt closed operation load dump",
       "commands/access": "tenant-migrate",
       router: "every-group",
     },
@@ -279,7 +279,6 @@ export const EXCLUSIONS: readonly Exclusion[] = [
       cluster: "admin admin-request feature-levels",
       "cluster/members": "member-commands",
       "cluster/placement": "*",
-      router: "every-group",
     },
   },
 ];

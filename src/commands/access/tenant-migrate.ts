@@ -12,7 +12,6 @@ import type { KeyRecord, SideReply } from "../../base/migration.ts";
 import { decodeKeyRecords, MIGRATION_PHASES, reportChannel } from "../../base/migration.ts";
 import type { ErrorReply, Reply } from "../../base/reply.ts";
 import { isError, OK } from "../../base/reply.ts";
-import { levelNotInUse } from "../../group/error-replies.ts";
 import { MOVED } from "../../machine/error-replies.ts";
 import { FEATURES } from "../../machine/feature-level.ts";
 import type { DumpPage } from "../../machine/migration/dump.ts";
@@ -64,7 +63,7 @@ function levelError(server: ServerPort): ErrorReply | null {
   const isInUse =
     server.featureLevel() >= FEATURES.migrations ||
     server.tenants.records().some(([, record]) => record.has("migration"));
-  return isInUse ? null : levelNotInUse(FEATURES.migrations);
+  return isInUse ? null : errors.migrationNeedsLevel(FEATURES.migrations);
 }
 
 function databaseOf(tenant: string, server: ServerPort): number | ErrorReply {

@@ -9,11 +9,12 @@ import * as errors from "../error-replies.ts";
 import type { Keyspace } from "../keyspace/keyspace.ts";
 import { storedMap } from "../moves/map-operations.ts";
 import { nameIn } from "../namespace.ts";
+import type { OperationOf } from "../operation.ts";
 import { foreignNameError, SPLIT_IN_PROGRESS } from "../split/rules.ts";
 import { enforce } from "./adopt.ts";
-import type { MigrationAction } from "./operation.ts";
-import type { Migration } from "./state.ts";
-import { migrationOf, withMigration } from "./state.ts";
+import { isOverdue, migrationOf, withMigration } from "./state.ts";
+
+type ChangeRequest = Extract<OperationOf<"migration">["action"], { readonly name: "set" }>;
 
 const NEXT_PHASES: Readonly<Record<MigrationPhase | "none", readonly MigrationPhase[]>> = {
   none: ["redis"],
@@ -27,7 +28,7 @@ const NEXT_PHASES: Readonly<Record<MigrationPhase | "none", readonly MigrationPh
 };
 
 /** Returns the encoded migration and the tenant's ID, an error, or nil if every group must first pass {@link check}. */
-export function change(keyspace: Keyspace, tenant: string, request: MigrationAction<"set">): Reply {
+export function change(keyspace: Keyspace, tenant: string, request: ChangeRequest): Reply {
   const { expected, phase, owner, login, plan, patienceMs } = request;
   const map = storedMap(keyspace);
   const record = findTenant(keyspace, tenant);
@@ -89,10 +90,6 @@ export function expire(keyspace: Keyspace, tenant: string, step: number): Reply 
     keyspace.history.recordAction(`TENANT MIGRATE ${tenant} ${phase} (timed out)`, 0, "");
   store(keyspace, tenant, changed);
   return 1;
-}
-
-export function isOverdue({ owner, deadlineMs }: Migration, nowMs: number): boolean {
-  return owner !== "" && nowMs > deadlineMs;
 }
 
 /** Returns the encoded migration and the plan, nil if there is no migration, or an error. */

@@ -3,13 +3,9 @@
  * is large.
  */
 import type { Millis } from "../../base/ids.ts";
-import { TENANTS_DATABASE } from "../../base/limits.ts";
 import type { MigrationPhase, MigrationState } from "../../base/migration.ts";
-import type { ErrorReply } from "../../base/reply.ts";
-import type { ClusterRecord } from "../access/records.ts";
-import { tenantClosed } from "../error-replies.ts";
-import type { Database } from "../keyspace/database.ts";
-import { Hash } from "../keyspace/hash.ts";
+
+type Fields = ReadonlyMap<string, string>;
 
 /** Every later release must be able to read this as JSON. */
 export interface Migration extends MigrationState {
@@ -36,24 +32,28 @@ export function isClosed({ phase }: Pick<Migration, "phase">): boolean {
   return !OPEN_PHASES.includes(phase);
 }
 
-export function migrationOf(record: ClusterRecord | null): Migration | null {
+export function isOverdue({ owner, deadlineMs }: Migration, nowMs: Millis): boolean {
+  return owner !== "" && nowMs > deadlineMs;
+}
+
+export function migrationOf(record: Fields | null): Migration | null {
   const text = record?.get("migration");
   return text === undefined ? null : (JSON.parse(text) as Migration);
 }
 
-export function withMigration(record: ClusterRecord, migration: Migration): Map<string, string> {
+export function withMigration(record: Fields, migration: Migration): Map<string, string> {
   const { step, phase, owner, login, deadlineMs, floorMs, isTimedOut } = migration;
   const stored: Migration = { step, phase, owner, login, deadlineMs, floorMs, isTimedOut };
   return new Map(record).set("migration", JSON.stringify(stored));
 }
 
 /** Returns the fields of a record that the other groups copy. */
-export function withoutPlan(record: ClusterRecord | null): (readonly [string, string])[] {
+export function withoutPlan(record: Fields | null): (readonly [string, string])[] {
   return [...(record ?? [])].filter(([field]) => field !== "plan");
 }
 
 /** [T1] Returns a record from TENANT SET with the migration of the group's `own` record of that tenant. */
-export function keepingMigration(copy: ClusterRecord, own: ClusterRecord | null): ClusterRecord {
+export function keepingMigration(copy: Fields, own: Fields | null): Fields {
   if (own === null || own.get("id") !== copy.get("id")) return copy;
   const isKept = ([field]: readonly [string, string]): boolean =>
     field === "migration" || field === "plan";
@@ -61,7 +61,7 @@ export function keepingMigration(copy: ClusterRecord, own: ClusterRecord | null)
 }
 
 /** [T6] Returns a record from a backup as it is restored. The locks may have moved since the backup. */
-export function afterRestore(record: ClusterRecord): ClusterRecord {
+export function afterRestore(record: Fields): Fields {
   const migration = migrationOf(record);
   if (migration === null || migration.phase === "done") return record;
   const { step, login } = migration;
@@ -69,47 +69,4 @@ export function afterRestore(record: ClusterRecord): ClusterRecord {
     ...{ step: step + RESTORE_STEPS, phase: "restored", owner: "", login },
     ...{ deadlineMs: 0, floorMs: 0, isTimedOut: false },
   });
-}
-
-/** The migrations in a group's tenant records, decoded on demand. */
-export class Migrations {
-  readonly #host: { databaseIfInUse(db: number): Database | null };
-  #byTenant: ReadonlyMap<string, TenantMigration> | null = null;
-  #closed: ReadonlyMap<number, ErrorReply> | null = null;
-
-  constructor(host: { databaseIfInUse(db: number): Database | null }) {
-    this.#host = host;
-  }
-
-  get byTenant(): ReadonlyMap<string, TenantMigration> {
-    return (this.#byTenant ??= this.#decode());
-  }
-
-  /** The errors of the closed tenants, by database. */
-  get closed(): ReadonlyMap<number, ErrorReply> {
-    return (this.#closed ??= this.#findClosed());
-  }
-
-  /** Must be called when a tenant record may have changed. */
-  invalidate(): void {
-    this.#byTenant = this.#closed = null;
-  }
-
-  #findClosed(): ReadonlyMap<number, ErrorReply> {
-    const closed = [...this.byTenant].filter(([, migration]) => isClosed(migration));
-    return new Map(closed.map(([name, { db, phase }]) => [db, tenantClosed(name, phase)]));
-  }
-
-  #decode(): ReadonlyMap<string, TenantMigration> {
-    const all = new Map<string, TenantMigration>();
-    this.#host.databaseIfInUse(TENANTS_DATABASE)?.rows.visitAfter(0, ({ key, content }) => {
-      if (!(content instanceof Hash)) return true;
-      const { fields } = content;
-      const migration = migrationOf(fields);
-      const [db, id = ""] = [Number(fields.get("database")), fields.get("id")];
-      if (migration !== null) all.set(key, { ...migration, db, id });
-      return true;
-    });
-    return all;
-  }
 }
