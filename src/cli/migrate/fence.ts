@@ -1,11 +1,11 @@
 /** The fence: no user of Redis but the relay's may write the lock keys. It is made of the users' key patterns. */
 import { isErrorReply } from "../../resp/reply-parser.ts";
-import { textOf, type Redis } from "../import/redis.ts";
+import { itemsOf, textOf, type Redis } from "../import/redis.ts";
 import { keyText } from "../import/report.ts";
 import { CommandFailed } from "../output/complain.ts";
 import { writable, type AclUser } from "./acl.ts";
 import type { LockKeys } from "./lock-keys.ts";
-import { clientsOf, usersOf, type Source } from "./source.ts";
+import { clientsOf, usersOf, type Server, type Source } from "./source.ts";
 import type { Plan } from "./tenant.ts";
 
 export interface Gap {
@@ -81,14 +81,13 @@ export function withGaps(plan: Plan, gaps: readonly Gap[]): Plan {
   return { ...plan, fenced: [...new Map(all.map((one) => [JSON.stringify(one), one])).values()] };
 }
 
-/** Closes the gaps, and then tests the whole fence. Fails if a user has changed since they were found. */
+/** Closes the gaps, and then tests the whole fence. Fails if a user has changed since they were found. Saves nothing. */
 export async function raiseFence(source: Source, planned: readonly Gap[]): Promise<void> {
   const isPlanned = ({ redis, user }: Gap): boolean =>
     planned.some((one) => one.redis === redis && JSON.stringify(one.user) === JSON.stringify(user));
   const gaps = (await findGaps(source)).filter(isPlanned);
   for (const { redis, user, fenced } of gaps)
-    await setPatterns(redis, user.name, fenced as string[]);
-  if (gaps.length > 0) await source.save();
+    await redis.require(...setPatterns(user.name, fenced as string[]));
   const failure = (redis: Redis, user: string): CommandFailed =>
     new CommandFailed(
       `the user ${keyText(user)} of Redis ${redis.name} can still write the lock keys`,
@@ -106,30 +105,57 @@ export async function raiseFence(source: Source, planned: readonly Gap[]): Promi
   }
 }
 
-/** Gives the lock keys back. A user who has changed since, for example in another migration, keeps those changes. */
-export async function lowerFence(source: Source, { fenced }: Plan): Promise<void> {
-  await source.change(async (redis) => {
-    for (const { name, patterns } of await usersOf(redis)) {
+/** The commands that remove the fence from one server, and those that restore it. */
+interface Opening {
+  readonly server: Server;
+  readonly open: string[][];
+  readonly close: string[][];
+}
+
+/** A user who has changed since the fence was raised, for example in another migration, keeps those changes. */
+export async function findOpenings(source: Source, { fenced }: Plan): Promise<Opening[]> {
+  const openings: Opening[] = source.servers.map((server) => ({ server, open: [], close: [] }));
+  for (const { server, open, close } of openings) {
+    for (const { name, patterns } of await usersOf(server.redis)) {
       const earlier = fenced.flatMap(([user, before]) => {
         const parts = user === name ? divide(source.keys, before) : "";
         return typeof parts === "string" ? [] : [{ before, others: parts[0], locks: parts[1] }];
       });
-      if (earlier.length === 0 || earlier.some(({ before }) => isSame(before, patterns))) continue;
+      const isOpen =
+        patterns.includes("~*") || earlier.some(({ before }) => isSame(before, patterns));
+      if (earlier.length === 0 || isOpen) continue;
       const unchanged = earlier.find(({ others }) => isSame(others, patterns));
       const merged = new Set([...patterns, ...(earlier.at(-1)?.locks ?? [])]);
-      await setPatterns(
-        redis,
-        name,
-        unchanged?.before ?? (patterns.includes("~*") ? patterns : [...merged]),
-      );
+      open.push(setPatterns(name, unchanged?.before ?? [...merged]));
+      close.push(setPatterns(name, patterns));
     }
-  });
+  }
+  return openings;
+}
+
+export async function lowerFence(source: Source, plan: Plan): Promise<void> {
+  for (const { server, open } of await findOpenings(source, plan))
+    for (const command of open) await server.redis.require(...command);
+  await source.save();
+}
+
+/** Saves the users without the fence, which stays in force until Redis restarts. */
+export async function saveWithoutFence(openings: readonly Opening[]): Promise<void> {
+  for (const { server, open, close } of openings) {
+    const { redis, save } = server;
+    if (typeof save === "string" || open.length === 0) continue;
+    const commands = [["MULTI"], ...open, save, ...close, ["EXEC"]];
+    const replies = await Promise.all(commands.map(async (command) => redis.require(...command)));
+    const error = itemsOf(replies.at(-1)).find(isErrorReply);
+    if (error !== undefined)
+      throw new CommandFailed(`Redis ${redis.name} cannot save its users: ${error.text}`);
+  }
 }
 
 function isSame(one: readonly string[], other: readonly string[]): boolean {
   return one.join(" ") === other.join(" ");
 }
 
-async function setPatterns(redis: Redis, user: string, patterns: readonly string[]): Promise<void> {
-  await redis.require("ACL", "SETUSER", user, "resetkeys", ...patterns);
+function setPatterns(user: string, patterns: readonly string[]): string[] {
+  return ["ACL", "SETUSER", user, "resetkeys", ...patterns];
 }

@@ -107,9 +107,8 @@ const ONLY_WITH = {
   "max-pause": ["move", "back"],
 };
 
-/** Redis 7.0 checks the transactions in its append-only file against the rules of `default`. */
 const FENCE_STANDS =
-  "The fence still stands, so a restart of Redis could lose locks. Remove it with paxlock migrate back, or complete the move";
+  "The fence may still stand. Remove it with paxlock migrate back, or complete the move";
 
 function patternsOf(list: string): string[] {
   const patterns = splitPatterns(toBytes(list));

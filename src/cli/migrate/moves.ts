@@ -6,7 +6,16 @@ import { printable } from "../assess/report.ts";
 import { textOf, type Redis } from "../import/redis.ts";
 import { keyCount, keyText } from "../import/report.ts";
 import { CommandFailed } from "../output/complain.ts";
-import { fenceObjections, findGaps, lowerFence, raiseFence, withGaps, type Gap } from "./fence.ts";
+import {
+  fenceObjections,
+  findGaps,
+  findOpenings,
+  lowerFence,
+  raiseFence,
+  saveWithoutFence,
+  withGaps,
+  type Gap,
+} from "./fence.ts";
 import { deleteKeys, Mirror, writeKeys } from "./records.ts";
 import { agentsText, Relays } from "./relays.ts";
 import { agree, loginFor, print, relayedUsers, type Run } from "./run.ts";
@@ -43,9 +52,9 @@ export async function moveToPaxlock(run: Run): Promise<void> {
   );
   requireSameRedis(run, answered);
   await source.stopOtherCommands();
-  await raiseFence(source, gaps);
   // The relays use these users only if the move returns.
   await source.admit(login, users);
+  await raiseFence(source, gaps);
   await tenant.clear();
   const floorMs = options.pauseMs + GRACE_MS;
   await mirror.update();
@@ -58,7 +67,8 @@ export async function moveToPaxlock(run: Run): Promise<void> {
   await source.shutOutRelays(login);
   await mirror.update();
   const records = await mirror.records(floorMs);
-  await Promise.all([source.save(), source.requireSameRoles(), tenant.load(records)]);
+  await Promise.all([source.requireSameRoles(), tenant.load(records)]);
+  await source.save();
   await tenant.set("paxlock", { login: "" });
   printMoved(records.length, "Paxlock", startMs, answered.length);
   await mirror.stop();
@@ -90,6 +100,7 @@ export async function moveToRedis(run: Run): Promise<void> {
   await stale.update();
   await stale.stop();
   await deleteKeys(redis, stale.keys);
+  const openings = await findOpenings(source, state.plan);
   const replicas = (await redis.replicas()).length;
 
   const [startMs, floorMs] = [performance.now(), options.pauseMs + GRACE_MS];
@@ -109,6 +120,7 @@ export async function moveToRedis(run: Run): Promise<void> {
   }
   await Promise.all(writes);
   await Promise.all([requireReplicated(redis, replicas, leftMs()), source.requireSameRoles()]);
+  await saveWithoutFence(openings);
   await tenant.set("redis");
   printMoved(count, "Redis", startMs, answered.length);
   await tidyInRedis(run, login);
@@ -149,9 +161,9 @@ async function keepInRedis(run: Run): Promise<void> {
 }
 
 async function tidyInRedis({ tenant, source, state: { plan } }: Run, login: string): Promise<void> {
-  await tenant.clear();
+  await lowerFence(source, plan);
   await source.deleteUsers((name) => name === plan.id || name.startsWith(login));
-  if (plan.fenced.length > 0) await lowerFence(source, plan);
+  await tenant.clear();
   await tenant.set("redis", { plan: { ...plan, fenced: [] }, isLast: true });
 }
 

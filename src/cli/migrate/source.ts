@@ -182,10 +182,8 @@ export class Source {
 
   async save(): Promise<void> {
     this.#hasSaved = true;
-    const saving = this.servers.map(async ({ redis, save }) =>
-      typeof save === "string" ? null : redis.require(...save),
-    );
-    await Promise.all(saving);
+    for (const { redis, save } of this.servers)
+      if (typeof save !== "string") await redis.require(...save);
   }
 
   /** Stops trying to save, because the operator keeps the users in Redis's startup settings. */

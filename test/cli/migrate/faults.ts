@@ -38,7 +38,7 @@ function stepOf([name = "", first = "", second = "", ...rest]: readonly string[]
   if (name === "ACL" && /USER$/.test(first) && !second.includes("-command-"))
     return `${first} ${second.startsWith("paxlock-") ? "relay" : "other"}`;
   if (name === "EVAL") return first.includes("'del'") ? "write" : "prolong";
-  return ["DEL", "WAIT"].includes(name) ? name : null;
+  return ["DEL", "WAIT", "MULTI"].includes(name) ? name : null;
 }
 
 /** Each worker takes a lock, holds it briefly and releases it. After an error it makes sure that it holds nothing. */
@@ -124,7 +124,9 @@ class Trial {
     const { cluster, server, act } = this.#setup;
     const title = `${action}, ${fault} at ${at}`;
     const held = `lock:held:${(this.#cases += 1)}`;
-    assert.is(await this.#ask(0, "SET", held, "me", "NX", "PX", 600_000), "OK", title);
+    // Redis logs a script with several writes as a transaction, and checks that in a restart.
+    const take = "redis.call('set', KEYS[1], 'me') return redis.call('pexpire', KEYS[1], 600000)";
+    assert.is(await this.#ask(0, "EVAL", take, 1, held), 1, title);
     const steps: string[] = [];
     let recover = async (): Promise<unknown> => null;
     let injected = null as Promise<void> | null;
