@@ -1,8 +1,15 @@
 /** The bundles in `dist`. */
-import { chmodSync, copyFileSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import {
+  chmodSync,
+  copyFileSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  writeFileSync,
+} from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import type { BuildOptions } from "esbuild";
+import type { BuildOptions, OnResolveArgs, Plugin } from "esbuild";
 import { build } from "esbuild";
 import { FROZEN_PATH } from "../src/node/load-frozen.ts";
 import { inFunctionScope } from "./function-scope.ts";
@@ -29,6 +36,7 @@ export async function bundlePrograms(): Promise<void> {
     build({
       ...options,
       splitting: true,
+      plugins: [external(/\/exec-bundle\.ts$/, () => "./exec.js")],
       chunkNames: "cli/[name]-[hash]",
       entryPoints: {
         "cli/main": "src/cli/main.ts",
@@ -54,7 +62,65 @@ export async function bundlePrograms(): Promise<void> {
   }
   chmodSync(join(root, "dist/cli/main.js"), 0o755);
   copyFileSync(FROZEN_PATH, join(root, "dist/cli", basename(FROZEN_PATH)));
+  await bundleExec();
   await buildLua();
+}
+
+/**
+ * `paxlock exec` starts once per job, and loading its 130 modules one by one would take most of its CPU time. It therefore
+ * gets one file, which includes ioredis.
+ */
+async function bundleExec(): Promise<void> {
+  const { outputFiles, metafile } = await build({
+    ...FOR_NODE,
+    format: "esm",
+    write: false,
+    metafile: true,
+    sourcemap: false,
+    packages: "bundle",
+    // The package `debug` uses this one if it happens to be installed.
+    external: ["supports-color"],
+    entryPoints: { "cli/exec": "src/cli/exec/exec-bundle.ts" },
+    plugins: [
+      external(/\.ts$/, ({ kind, importer, path }) => {
+        const isCommand = kind === "dynamic-import" && importer.endsWith("command-table.ts");
+        return isCommand && !path.endsWith("/exec.ts") ? path : null;
+      }),
+    ],
+    banner: {
+      js: 'import { createRequire as newRequire } from "node:module"; const require = newRequire(import.meta.url);',
+    },
+  });
+  const packages = Object.keys(metafile.inputs).flatMap(
+    (path) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path) ?? [],
+  );
+  for (const { path, text } of outputFiles) {
+    write(path, withAsciiComments(text));
+    write(`${path}.LICENSE`, `${licencesOf(new Set(packages))}\n`);
+  }
+}
+
+/** Leaves the imports for which `pathOf` returns a path out of the bundle. */
+function external(filter: RegExp, pathOf: (found: OnResolveArgs) => string | null): Plugin {
+  return {
+    name: "external",
+    setup(bundler) {
+      bundler.onResolve({ filter }, (found) => {
+        const path = pathOf(found);
+        return path === null ? null : { path, external: true };
+      });
+    },
+  };
+}
+
+/** Throws if one of the package directories has no licence file. */
+function licencesOf(directories: Iterable<string>): string {
+  const texts = [...directories].map((directory) => {
+    const name = readdirSync(join(root, directory)).find((file) => /^license/i.test(file));
+    const path = `${directory}/${name ?? "LICENSE"}`;
+    return `==> ${path} <==\n${readFileSync(join(root, path), "utf8")}`;
+  });
+  return texts.join("\n").trimEnd();
 }
 
 /** Bundles `paxlock/client` and `paxlock/testing` as CommonJS, and marks their type declarations as such. */
@@ -73,10 +139,7 @@ export const DASHBOARD_LIBRARIES = ["preact", "uplot"];
 
 /** Bundles the dashboard with its libraries and their licences. */
 export async function bundleDashboard(): Promise<void> {
-  const licences = DASHBOARD_LIBRARIES.map((name) => `node_modules/${name}/LICENSE`).map(
-    (path) => `==> ${path} <==\n${readFileSync(join(root, path), "utf8")}`,
-  );
-  const notices = `/*! ${licences.join("\n").trimEnd()} */`;
+  const notices = `/*! ${licencesOf(DASHBOARD_LIBRARIES.map((name) => `node_modules/${name}`))} */`;
   await build({
     ...COMMON,
     outdir: "dist/cli/dashboard",

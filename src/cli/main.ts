@@ -11,5 +11,7 @@ if (command === "serve" || command === "local") disableMemoryReducer();
 // Ignore a closed pipe or terminal (`paxlock help serve | head`), because it must not crash a running node.
 for (const stream of [process.stdout, process.stderr]) stream.on("error", () => undefined);
 
-const { dispatch } = await import("./dispatch.ts");
+const { dispatch } = await (argv[0] === "exec"
+  ? import("./exec/exec-bundle.ts")
+  : import("./dispatch.ts"));
 await dispatch(argv);
