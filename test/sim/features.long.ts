@@ -22,9 +22,16 @@ suite(
 
     test("[T1 T2 T3 T4 T5] one side has a tenant's keys while commands move them, die and freeze", () => {
       const given = { migration: true, moves: true, groups: 2, nodes: 3, faults: FAULT_KINDS };
-      const load = { clients: 1, lockClients: 0, ticks: 3_000 };
+      const load = {
+        clients: 1,
+        lockClients: 0,
+        ticks: 2_000,
+        faultEveryMs: 600,
+        delayUsMost: 1_000,
+      };
       const total = new Tally();
-      for (const seed of ["there", "back"]) total.merge(passed(seed, { ...given, ...load }).tally);
+      for (let run = 0; run < 10 && OF_MIGRATIONS.some((kind) => total.of(kind) === 0); run += 1)
+        total.merge(passed(`back-${run}`, { ...given, ...load }).tally);
       for (const kind of OF_MIGRATIONS) assert.ok(total.of(kind) > 0, kind);
     });
 

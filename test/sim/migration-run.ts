@@ -27,7 +27,7 @@ const ONE_SIDE = "[T4] one side has the keys of a migrating tenant";
 const CLOSED = "[T2 T5] a closed tenant serves no key";
 
 const TENANT = "moving";
-const db = FIRST_TENANT_DATABASE + 2;
+const db = FIRST_TENANT_DATABASE + 4;
 const COUNTERS = Array.from({ length: 6 }, (_, index) => `counter:${index}`);
 /** Only the clients of Redis create and delete these keys, so a copy must have exactly those that Redis had. */
 const MARKERS = Array.from({ length: 6 }, (_, index) => `marker:${index}`);
@@ -161,7 +161,7 @@ export class MigrationRun {
       yield this.#random.below(80);
       const side = yield* this.#readSide();
       if (side?.owner !== "") continue;
-      const patienceMs = this.#random.pick([60, 200, 400]);
+      const patienceMs = this.#random.pick([60, 200, 600]);
       const command = {
         owner: `${name}${run}`,
         step: side.step,
