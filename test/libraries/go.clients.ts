@@ -7,6 +7,7 @@ import { freePortRange } from "../support/ports.ts";
 import {
   installing,
   language,
+  omitForLackOf,
   sumOf,
   withMinoritiesDown,
   withMixedPorts,
@@ -85,6 +86,11 @@ const OWN_TESTS: readonly OwnTests[] = [
 /** After this time Go aborts a hanging test and prints its stack. */
 const OWN_TESTS_LIMIT = "5m";
 
+const OWN_RUNS = new Map(OWN_TESTS.map((tests) => [tests, ownTests(tests)]));
+
+/** Go's message for a module version that the proxy does not deliver. */
+const LACKING_MODULE = /(\S+@v\S+): reading \S+: (?:403|404|410) /;
+
 /** The number of servers that the redsync tests start, each on its own port. */
 const REDSYNC_SERVERS = 48;
 let firstPort = 0;
@@ -99,14 +105,20 @@ async function install(cache: string): Promise<void> {
   const go = async (cwd: string, ...args: string[]): Promise<void> =>
     installing({ command: "go", args, cwd, env });
   await go(programs, "build", "-o", join(cache, "bin/"), "./...");
-  for (const tests of OWN_TESTS) {
+  for (const [tests, run] of OWN_RUNS) {
     const { library, folder } = tests;
     const source = join(cache, "modules", `${MODULES[library]}@v${versionOf(library)}`);
     const copy = join(cache, "tests", library);
     await rm(copy, { recursive: true, force: true });
     await cp(source, copy, { recursive: true });
     await readdress(join(copy, folder), tests);
-    await go(join(copy, folder), "test", "-c", "-o", join(cache, "bin", `${library}.test`), ".");
+    try {
+      await go(join(copy, folder), "test", "-c", "-o", join(cache, "bin", `${library}.test`), ".");
+    } catch (thrown) {
+      const lacking = LACKING_MODULE.exec(String(thrown))?.[1];
+      if (lacking === undefined) throw thrown;
+      await omitForLackOf(lacking, run);
+    }
   }
   firstPort = await freePortRange(REDSYNC_SERVERS, REDSYNC_SERVERS);
 }
@@ -204,7 +216,7 @@ language({
   needs: ["go"],
   install,
   runs: [
-    ...OWN_TESTS.map(ownTests),
+    ...OWN_RUNS.values(),
     ...(["go-redis", "redislock"] as const).flatMap((library) =>
       (["one address", "Sentinel", "cluster"] as const).map((mode) => walk(library, mode)),
     ),

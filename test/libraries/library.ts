@@ -3,7 +3,7 @@
  * into a git-ignored cache. The file runs the libraries' own tests, or our programs, against three nodes, both
  * without faults and while leaders are killed. Each run is one test and one row in `results.tsv`.
  */
-import { mkdir, writeFile } from "node:fs/promises";
+import { appendFile, mkdir, writeFile } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
@@ -75,8 +75,11 @@ export interface Language {
 const LIMIT_MS = 900_000;
 const KILL_EVERY_MS = 4_000;
 
-/** Set by `newest.ts`, which selects fewer runs. */
-const IS_NEWEST = process.env["NEWEST_RELEASES"] !== undefined;
+/** Set by `newest.ts`, which selects fewer runs. It adds the lines of this file to its result. */
+const NEWEST_NOTES = process.env["NEWEST_RELEASES"];
+const IS_NEWEST = NEWEST_NOTES !== undefined;
+
+const omitted = new Set<LibraryRun>();
 
 const DOORS = {
   "one address": null,
@@ -111,6 +114,7 @@ export function language({ name, needs, install, runs }: Language): void {
         test(`${library} ${version}, ${mode}: ${row.what}`, async () => {
           writeResult({ ...row, passed: null });
           await withLibraries();
+          if (omitted.has(run)) return;
           const passed = await runLibrary(run, cache);
           writeResult({ ...row, passed });
         });
@@ -127,6 +131,14 @@ export function language({ name, needs, install, runs }: Language): void {
     },
     { timeoutMs: LIMIT_MS, needs },
   );
+}
+
+/** Leaves out a run of a newest release, and reports that in the stage's result. For a pinned release, it throws. */
+export async function omitForLackOf(dependency: string, run: LibraryRun): Promise<void> {
+  const note = `${run.library} ${run.version}, ${run.what}: not run, because the registry lacks ${dependency}`;
+  if (NEWEST_NOTES === undefined) throw new Error(note);
+  omitted.add(run);
+  await appendFile(NEWEST_NOTES, `${note}\n`);
 }
 
 /** Returns variants of a Redlock run on three and five nodes, with every size of minority down. */

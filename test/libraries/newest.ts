@@ -3,7 +3,16 @@
  * versions in a copy of the checkout, and runs the ordinary tests there. A part is a language, or `drivers`.
  */
 import { spawnSync } from "node:child_process";
-import { cpSync, mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { projectFiles } from "../tidy/project-files.ts";
@@ -11,6 +20,8 @@ import { describeRelease, PARTS, type Release } from "./registries.ts";
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
 const copy = join(root, ".tmp/newest");
+/** The tests add a line for each run that they must leave out. */
+const notes = join(copy, "notes.txt");
 
 /** Keeps the downloads of earlier runs. */
 function copyCheckout(): void {
@@ -26,7 +37,9 @@ function copyCheckout(): void {
 function passes(part: string): boolean {
   const selection = part === "drivers" ? ["e2e", "sdk/conformance"] : ["clients", part];
   const args = ["--import", "tsx", "test/support/run.ts", ...selection];
-  const env = { ...process.env, NEWEST_RELEASES: "1" };
+  // Only the first part builds the copy.
+  const PAXLOCK_TEST_BUILT = existsSync(join(copy, "dist")) ? "1" : "";
+  const env = { ...process.env, NEWEST_RELEASES: notes, PAXLOCK_TEST_BUILT };
   return spawnSync(process.execPath, args, { cwd: copy, env, stdio: "inherit" }).status === 0;
 }
 
@@ -41,6 +54,7 @@ for (const [part, upgrade] of PARTS) {
   if (named.length > 0 && !named.includes(part)) continue;
   let releases: readonly Release[] = [];
   let hasPassed = false;
+  writeFileSync(notes, "");
   try {
     releases = upgrade(copy);
     hasPassed = passes(part);
@@ -49,7 +63,8 @@ for (const [part, upgrade] of PARTS) {
   }
   if (!hasPassed) process.exitCode = 1;
   lines.push(`${part}: ${hasPassed ? "passed" : "FAILED"}`);
-  lines.push(...releases.map((release) => `  ${describeRelease(release)}`));
+  const omissions = readFileSync(notes, "utf8").split("\n").slice(0, -1);
+  lines.push(...[...releases.map(describeRelease), ...omissions].map((line) => `  ${line}`));
 }
 const result = `${lines.join("\n")}\n`;
 writeFileSync(join(copy, "result.txt"), result);
