@@ -1,6 +1,7 @@
 /** Who sees which patterns, and how their names appear, in the command, `paxlock top`, the HTTP API and the metrics. */
 import { execFileSync } from "node:child_process";
 import * as assert from "uvu/assert";
+import type { ContendedLockStats } from "../../src/admin/contended-lock.ts";
 import { CONTENDED_LOCK } from "../../src/admin/contended-lock.ts";
 import type { LockStats } from "../../src/admin/lock-stats.ts";
 import { LOCK_STATS } from "../../src/admin/lock-stats.ts";
@@ -119,6 +120,49 @@ suite("statistics/access", (test) => {
         clerk: ["0 -"],
         bank: ["0 -"],
       });
+    });
+  });
+
+  test("the HTTP API shows a lock's contention only with the permissions for its key and tenant", async () => {
+    await withNode(async (node, admin, get) => {
+      for (const name of ["shop", "bank"]) await admin.call("TENANT", "SET", name);
+      await lock(await logIn(node, "shop", "~* +@all tenant=shop"), "job", "job", "job", "job");
+      await lock(admin, "job", "job");
+      const users = {
+        owner: "~* +@all tenant=shop",
+        counter: "~* +lock.stats tenant=shop",
+        clerk: "~seat:* +@all tenant=shop",
+        blind: "~* +@all -lock.stats tenant=shop",
+        bank: "~* +@all tenant=bank",
+        operator: "~* +@all",
+        limitedOperator: "~seat:* +@all",
+        outsider: "~* +@all -tenant",
+      };
+      const ask = async (query: string, user: string): Promise<string> => {
+        const { lock, title } = JSON.parse(await get(`v1/locks/job/contention${query}`, user)) as {
+          lock?: ContendedLockStats;
+          title?: string;
+        };
+        return title ?? `${lock?.refused ?? 0} ${lock?.holder?.user ?? "-"}`;
+      };
+      const seen: Record<string, unknown> = {};
+      for (const [name, rules] of Object.entries(users)) {
+        await logIn(node, name, rules);
+        seen[name] = [await ask("", name), await ask("?tenant=shop", name)];
+      }
+
+      assert.equal(seen, {
+        owner: ["3 shop", "3 shop"],
+        counter: ["3 -", "3 -"],
+        clerk: ["0 -", "0 -"],
+        blind: ["NOPERM", "NOPERM"],
+        bank: ["0 -", "NOPERM"],
+        operator: ["1 default", "3 shop"],
+        limitedOperator: ["0 -", "0 -"],
+        outsider: ["1 default", "NOPERM"],
+      });
+      await admin.call("ACL", "SETUSER", "owner", "off");
+      assert.is(await ask("", "owner"), "NOAUTH");
     });
   });
 
