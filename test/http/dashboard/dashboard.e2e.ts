@@ -178,6 +178,9 @@ suite(
         });
         const script = await (await fetch(`${stage.origin}/dashboard.js`)).text();
         for (const author of ["Jason Miller", "Leon Sorokin"]) assert.match(script, author);
+        // After 45 s, a lock with waiters may be reported as stuck, which later tests would count as a problem.
+        for (const held of [INCIDENT_KEY, key])
+          while ((await redis.call("EXISTS", held)) === 1) await redis.call("LOCK.BREAK", held);
       }),
     );
 
