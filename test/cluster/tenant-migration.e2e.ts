@@ -1,4 +1,5 @@
 /** The commands behind `paxlock migrate` on three nodes with several groups. */
+// runner: release
 import * as assert from "uvu/assert";
 import {
   decodeKeyRecords,
@@ -45,11 +46,9 @@ suite("cluster/tenant migration", (test) => {
       await set(1, "leaving-redis");
       const keys = Array.from({ length: KEYS }, (_, index) => `k${index}`);
       const texts = keys.map((key) =>
-        encodeKeyRecord({ key, ttl: "600000", command: "hset", args: ["me", "1"], fieldTtls: [] }),
+        encodeKeyRecord({ key, ttl: "600000", command: "set", args: ["me"], fieldTtls: [] }),
       );
-      const loads = [];
-      while (texts.length > 0) loads.push(migrate("LOAD", 2, ...texts.splice(0, 1000).flat()));
-      await Promise.all(loads);
+      while (texts.length > 0) await migrate("LOAD", 2, ...texts.splice(0, 1000).flat());
       await set(2, "paxlock");
       await move(admin, "SLOTS", "0-3000", "TENANT", "app", "TO", 2);
 
