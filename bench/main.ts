@@ -14,6 +14,7 @@ import { VERSION } from "../src/config/version.ts";
 import { paxlockCommand } from "../test/support/paxlock-process.ts";
 import { missingPrograms, type Program } from "../test/support/programs.ts";
 import { measureAgent } from "./agent/agent.ts";
+import { AGENT_PARTS } from "./agent/parts.ts";
 import { measureBackup } from "./backup.ts";
 import { measuredCommit } from "./commit.ts";
 import { costTable, measureCost } from "./cost/cost.ts";
@@ -343,9 +344,14 @@ function show(title: string, table: Table): void {
   if (table.caption !== undefined) console.log(`${table.caption}\n`);
 }
 
-function programsFor({ sections, costParts = COST_PARTS }: BenchOptions): Program[] {
+function programsFor({
+  sections,
+  costParts = COST_PARTS,
+  agentParts = AGENT_PARTS,
+}: BenchOptions): Program[] {
   const needs: Partial<Record<Section, readonly Program[]>> = {
     redis: ["redis-server", "redis-benchmark"],
+    agent: agentParts.includes("migration") ? ["redis-server", "openssl"] : [],
     queries: ["initdb"],
     history: ["initdb"],
     profile: ["redis-benchmark"],

@@ -90,7 +90,7 @@ export const USAGE = `npm run bench -- [redis|memory|micro|cost|agent|moves|back
                  compared with a commit (default: the last release), and the CPU time of the
                  generated deployment, also with held locks; about 14 minutes, and needs Go,
                  Java and Maven
-  agent          the pauses and costs of paxlock agent; about 6 minutes
+  agent          the pauses and costs of paxlock agent, also in a migration; about 8 minutes
   moves          what 2,000 workers notice while half of all hash slots move, and back
   backup         backup and restore of a million locks, and the latency that a backup adds
   scale          throughput of six and nine nodes relative to three; about 9 minutes

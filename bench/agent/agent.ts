@@ -3,6 +3,7 @@ import { show, type LoadRow } from "../report.ts";
 import { measureCpu, measureOverhead, measureSaturation } from "./costs.ts";
 import { measurePauses, measureResumption } from "./failures.ts";
 import { measureFleet } from "./fleet.ts";
+import { measureMigration } from "./migration.ts";
 import { AGENT_PARTS, type AgentPart } from "./parts.ts";
 import { Results, type AgentRun } from "./results.ts";
 
@@ -13,6 +14,7 @@ const MEASUREMENTS: Readonly<Record<AgentPart, (run: AgentRun) => Promise<void>>
   cpu: measureCpu,
   overhead: measureOverhead,
   fleet: measureFleet,
+  migration: measureMigration,
 };
 
 export async function measureAgent(

@@ -18,7 +18,7 @@ export const MEGABYTE = 1024 * 1024;
 export const MEMORY_MB_MAX = 70;
 
 /** Runs both measurements, and starts with the other one in each round. */
-async function inOrder<T>(
+export async function inOrder<T>(
   round: number,
   direct: () => Promise<T>,
   throughAgent: () => Promise<T>,

@@ -6,5 +6,6 @@ export const AGENT_PARTS = [
   "cpu",
   "overhead",
   "fleet",
+  "migration",
 ] as const;
 export type AgentPart = (typeof AGENT_PARTS)[number];

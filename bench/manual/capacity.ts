@@ -51,6 +51,14 @@ export const CAPACITY: Tables<Report> = {
         return role && fault ? [[fault, role, result(row)] as const] : [];
       }),
     ),
+  migration: ({ agent }) => listed(agent, /^(first|later) move/),
+  relay: ({ agent }) =>
+    pivot(
+      "measurement",
+      byCase(agent, /^(added )?(median|p99|CPU)/)
+        .filter(([route]) => route.startsWith("relay"))
+        .map(([route, name, value]) => [name, route, value]),
+    ),
   memory: ({ memory }) => listed(memory, /empty node|each held lock|first reply/),
   growth: ({ peers }) => ({
     head: ["change", "CPU time per pair"],

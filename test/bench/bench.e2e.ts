@@ -232,6 +232,8 @@ suite(
           "CPU time",
           "latency",
           "idle agents",
+          "held locks to Redis",
+          "relay to Paxlock",
         ])
           assert.match(found.join(), word);
         assert.equal(readdirSync(directory), []);
