@@ -133,19 +133,17 @@ async function leavePortToRedis(host: SystemdHost): Promise<void> {
   await assertLockIsHeld(host, 6300);
 }
 
-/** The agent reads the relay's files and reaches Redis from inside its sandbox. */
+/** The agent reads the relay's files and reaches Redis from inside its sandbox. Redis borrows the node's certificate. */
 async function moveFromRedis(host: SystemdHost): Promise<void> {
-  const url = "rediss://127.0.0.1:6390";
+  const url = "rediss://127.0.10.1:6390";
   const files = (prefix: string): string =>
-    `--${prefix}-ca-cert-file r.pem --${prefix}-cert-file r.pem --${prefix}-key-file r.key`;
+    `--${prefix}-ca-cert-file node-1/ca.pem --${prefix}-cert-file node-1/node.pem --${prefix}-key-file node-1/node.key`;
   const migrate = (action: string): string =>
     `paxlock migrate ${action} billing ${url} ${files("source")} --yes ${ADMIN}`;
   const client = 'redis-cli --no-auth-warning -u "$(cat app-billing/url)"';
   await host.run(`paxlock init 127.0.10.1 --tls-port 6400; sh node-1/install.sh --bootstrap
-openssl req -x509 -newkey rsa:2048 -nodes -keyout r.key -out r.pem -subj /CN=r -addext subjectAltName=IP:127.0.0.1
 touch users.acl
-systemd-run --working-directory /root redis-server --port 6391 --tls-port 6390 --aclfile users.acl \\
-  --tls-ca-cert-file r.pem --tls-cert-file r.pem --tls-key-file r.key
+systemd-run --working-directory /root redis-server --port 6391 --tls-port 6390 --aclfile users.acl ${files("tls")}
 paxlock app create billing --agent-port 6300 --relay ${url} ${files("relay")} ${ADMIN}
 ${migrate("prepare")} --match job
 sh app-billing/install.sh`);
