@@ -77,7 +77,8 @@ export class Contests {
         await finish();
       }
     };
-    await Promise.all([event(), ...this.#newLanes().map(repeat)]).finally(() => over.abort());
+    const tasks = [event(), ...this.#newLanes().map(repeat)];
+    await Promise.all(tasks.map(async (task) => task.finally(() => over.abort())));
   }
 
   #newLanes(): Lane[] {
