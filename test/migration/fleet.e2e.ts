@@ -82,8 +82,11 @@ async function moveUnderLoad({ migrate, source }: Testbed, contests: Contests): 
   const moveRepeatedly = async (): Promise<void> => {
     while (pausesMs.length < MOVES) await acrossOne(move);
   };
-  await withCacheClient(source, async () => acrossAll(async () => contests.busy(moveRepeatedly)));
-  console.log(`summary: ${contests.grants} grants; pauses of ${pausesMs.join(", ")} ms`);
+  try {
+    await withCacheClient(source, async () => acrossAll(async () => contests.busy(moveRepeatedly)));
+  } finally {
+    console.log(`summary: ${contests.grants} grants; pauses of ${pausesMs.join(", ")} ms`);
+  }
 }
 
 suite(
