@@ -80,12 +80,14 @@ export async function finishWithoutRedis(
   state: State,
   options: Options,
 ): Promise<void> {
-  if (state.phase === "redis") throw new CommandFailed("the locks are in Redis");
+  // No user of Redis has this login, so no relay can lock there while the tenant is being opened.
+  const login = `${state.plan.id}-none-`;
+  if (state.phase === "redis" && state.login !== login)
+    throw new CommandFailed("the locks are in Redis");
   const steps = ["Open the tenant for good, with the keys that it has now. Redis is not changed."];
   if (state.phase !== "done" && !(await agree({ source: null, options }, steps, []))) return;
-  if (state.phase === "restored") {
-    // No user of Redis has this login, so no relay can lock there meanwhile.
-    await tenant.claim("redis", { login: `${state.plan.id}-none-` });
+  if (state.phase === "restored" || state.phase === "redis") {
+    await tenant.claim("redis", { login });
     await tenant.set("leaving-redis");
     await tenant.set("paxlock");
   }

@@ -1,11 +1,11 @@
 /** The fence: no user of Redis but the relay's may write the lock keys. It is made of the users' key patterns. */
 import { isErrorReply } from "../../resp/reply-parser.ts";
-import { itemsOf, textOf, type Redis } from "../import/redis.ts";
+import { textOf, type Redis } from "../import/redis.ts";
 import { keyText } from "../import/report.ts";
 import { CommandFailed } from "../output/complain.ts";
 import { writable, type AclUser } from "./acl.ts";
 import type { LockKeys } from "./lock-keys.ts";
-import { clientsOf, usersOf, type Server, type Source } from "./source.ts";
+import { clientsOf, usersOf, type Opening, type Source } from "./source.ts";
 import type { Plan } from "./tenant.ts";
 
 export interface Gap {
@@ -105,13 +105,6 @@ export async function raiseFence(source: Source, planned: readonly Gap[]): Promi
   }
 }
 
-/** The commands that remove the fence from one server, and those that restore it. */
-interface Opening {
-  readonly server: Server;
-  readonly open: string[][];
-  readonly close: string[][];
-}
-
 /** A user who has changed since the fence was raised, for example in another migration, keeps those changes. */
 export async function findOpenings(source: Source, { fenced }: Plan): Promise<Opening[]> {
   const openings: Opening[] = source.servers.map((server) => ({ server, open: [], close: [] }));
@@ -137,19 +130,6 @@ export async function lowerFence(source: Source, plan: Plan): Promise<void> {
   for (const { server, open } of await findOpenings(source, plan))
     for (const command of open) await server.redis.require(...command);
   await source.save();
-}
-
-/** Saves the users without the fence, which stays in force until Redis restarts. */
-export async function saveWithoutFence(openings: readonly Opening[]): Promise<void> {
-  for (const { server, open, close } of openings) {
-    const { redis, save } = server;
-    if (typeof save === "string" || open.length === 0) continue;
-    const commands = [["MULTI"], ...open, save, ...close, ["EXEC"]];
-    const replies = await Promise.all(commands.map(async (command) => redis.require(...command)));
-    const error = itemsOf(replies.at(-1)).find(isErrorReply);
-    if (error !== undefined)
-      throw new CommandFailed(`Redis ${redis.name} cannot save its users: ${error.text}`);
-  }
 }
 
 function isSame(one: readonly string[], other: readonly string[]): boolean {

@@ -14,7 +14,7 @@ import { sourceOf } from "../import/source-address.ts";
 import { CommandFailed, UsageError, warn } from "../output/complain.ts";
 import { ownDuration, splitOptions } from "../own-options.ts";
 import { finish, finishWithoutRedis, prepare } from "./ends.ts";
-import { lowerFence } from "./fence.ts";
+import { findOpenings, lowerFence } from "./fence.ts";
 import { LockKeys } from "./lock-keys.ts";
 import { moveToPaxlock, moveToRedis } from "./moves.ts";
 import { print, type Options } from "./run.ts";
@@ -76,6 +76,10 @@ export async function migrate(argv: readonly string[]): Promise<void> {
       throw new CommandFailed(`the migration was prepared for database ${plan.db} of Redis`);
     await Source.use(redis.address, { plan, owner: tenant.owner }, async (source) => {
       if (own.has("allow-unsaved")) source.forgoSaving();
+      source.savedOpenings = async () => {
+        const { phase, plan: present = plan } = tenant.state ?? {};
+        return phase === "redis" || phase === "restored" ? findOpenings(source, present) : [];
+      };
       try {
         if (action === "prepare" || state === null)
           return await prepare({ tenant, source, options });
@@ -108,7 +112,10 @@ const ONLY_WITH = {
 };
 
 const FENCE_STANDS =
-  "The fence may still stand. Remove it with paxlock migrate back, or complete the move";
+  "The fence may still stand, so a restart of Redis could lose locks. Remove it with paxlock migrate back, or complete the move";
+
+const FENCE_UNSAVED =
+  "A move back has not ended, so a restart of Redis could lift the fence. Repeat it, or run paxlock migrate move";
 
 function patternsOf(list: string): string[] {
   const patterns = splitPatterns(toBytes(list));
@@ -161,7 +168,7 @@ async function giveUp(
     if (state?.owner === tenant.owner)
       await tenant.set(RETURNS[state.phase] ?? state.phase, { isLast: true });
     if (tenant.state === null) return failure;
-    const { phase, owner, plan } = tenant.state;
+    const { phase, owner, login, plan } = tenant.state;
     outcome = sideText(phase);
     if (phase === "redis" && owner === "" && plan.fenced.length > 0) {
       outcome += `. ${FENCE_STANDS}`;
@@ -171,6 +178,13 @@ async function giveUp(
       await source.stopOtherCommands();
       await lowerFence(source, plan);
       await tenant.set("redis", { plan: { ...plan, fenced: [] }, isLast: true });
+      outcome = sideText(phase);
+    } else if (phase === "paxlock" && owner === "" && login !== "") {
+      outcome += `. ${FENCE_UNSAVED}`;
+      await source.requireSameRoles();
+      await tenant.set("paxlock", { login: "" });
+      await source.save();
+      await tenant.set("paxlock", { isLast: true });
       outcome = sideText(phase);
     }
   } catch (thrown) {
@@ -194,6 +208,9 @@ function statusText(name: string, state: State | null): string {
   return [
     `${sideText(state.phase)}.${state.owner === "" ? "" : " A command is running, or was interrupted."}`,
     ...(state.phase === "redis" && state.owner === "" && users !== "" ? [`${FENCE_STANDS}.`] : []),
+    ...(state.phase === "paxlock" && state.owner === "" && state.login !== "" && !isManaged
+      ? [`${FENCE_UNSAVED}.`]
+      : []),
     `Redis: ${address}, database ${db}`,
     `Keys: ${match.map(keyText).join(", ")}`,
     ...(isManaged ? [] : [`Fenced users: ${users === "" ? "none" : users}`]),

@@ -12,7 +12,6 @@ import {
   findOpenings,
   lowerFence,
   raiseFence,
-  saveWithoutFence,
   withGaps,
   type Gap,
 } from "./fence.ts";
@@ -120,7 +119,7 @@ export async function moveToRedis(run: Run): Promise<void> {
   }
   await Promise.all(writes);
   await Promise.all([requireReplicated(redis, replicas, leftMs()), source.requireSameRoles()]);
-  await saveWithoutFence(openings);
+  await source.save(openings);
   await tenant.set("redis");
   printMoved(count, "Redis", startMs, answered.length);
   await tidyInRedis(run, login);

@@ -35,6 +35,13 @@ export interface Server {
   save: readonly string[] | string;
 }
 
+/** The commands that remove the fence from one server, and those that restore it. */
+export interface Opening {
+  readonly server: Server;
+  readonly open: string[][];
+  readonly close: string[][];
+}
+
 export class Source {
   readonly plan: Plan;
   readonly keys: LockKeys;
@@ -42,6 +49,8 @@ export class Source {
   /** The replicas, and then the master. The provider of a managed Redis copies the users itself. */
   readonly servers: Server[] = [];
   readonly replicaProblems: string[] = [];
+  /** Keeps the fence out of the saved users while Redis has the locks. */
+  savedOpenings = async (): Promise<readonly Opening[]> => [];
   readonly #owner: string;
   readonly #opened: Redis[];
   #copier: NodeAddress | null = null;
@@ -63,11 +72,13 @@ export class Source {
     body: (source: Source) => Promise<void>,
   ): Promise<void> {
     const source = new Source(await Redis.open(address), plan, owner);
+    let hasSucceeded = false;
     try {
       await source.#inspect();
       await body(source);
+      hasSucceeded = true;
     } finally {
-      await source.#close();
+      await source.#close(hasSucceeded);
     }
   }
 
@@ -180,10 +191,20 @@ export class Source {
     await this.save();
   }
 
-  async save(): Promise<void> {
+  /** Saves the users as they would be after the openings, which take effect only in a restart. */
+  async save(given?: readonly Opening[]): Promise<void> {
     this.#hasSaved = true;
-    for (const { redis, save } of this.servers)
-      if (typeof save !== "string") await redis.require(...save);
+    const openings = given ?? (await this.savedOpenings());
+    for (const server of this.servers) {
+      const { redis, save } = server;
+      if (typeof save === "string") continue;
+      const { open = [], close = [] } = openings.find((one) => one.server === server) ?? {};
+      const commands = [["MULTI"], ...open, save, ...close, ["EXEC"]];
+      const replies = await Promise.all(commands.map(async (command) => redis.require(...command)));
+      const error = itemsOf(replies.at(-1)).find(isErrorReply);
+      if (error !== undefined)
+        throw new CommandFailed(`Redis ${redis.name} cannot save its users: ${error.text}`);
+    }
   }
 
   /** Stops trying to save, because the operator keeps the users in Redis's startup settings. */
@@ -214,11 +235,13 @@ export class Source {
     this.servers.push(await inspect(master));
   }
 
-  async #close(): Promise<void> {
+  async #close(hasSucceeded: boolean): Promise<void> {
     // Nobody knows the password of a temporary user that stays, and the next command deletes it.
     if (this.#copier !== null)
       await this.master.call("ACL", "DELUSER", this.#name).catch(() => null);
-    if (this.#copier !== null && this.#hasSaved) await this.save().catch(() => null);
+    // After a failure, it may be unknown which side has the locks.
+    if (this.#copier !== null && this.#hasSaved && hasSucceeded)
+      await this.save().catch(() => null);
     for (const redis of this.#opened) redis.close();
   }
 }

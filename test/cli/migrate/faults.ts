@@ -19,6 +19,8 @@ import { actionArgs, DB, LOGIN, withSetup, type Setup } from "./setup.ts";
 
 export const FAULTS = [
   "command killed",
+  // The request is lost, and Redis restarts after the next command has saved its users.
+  "command and request lost",
   // It continues after another command has moved the locks, and they are in use.
   "command frozen",
   "agent killed",
@@ -132,7 +134,18 @@ class Trial {
     let injected = null as Promise<void> | null;
     const inject = async (): Promise<void> => {
       if (fault === "command killed") await command.end("SIGKILL");
-      else if (fault === "command frozen") {
+      else if (fault === "command and request lost") {
+        await command.end("SIGKILL");
+        proxies.close();
+        recover = async () => {
+          await this.#workers.progress();
+          // Only a fence that was saved for the lost decision needs the warning's command.
+          const { stdout } = await this.#setup.run("status", "billing");
+          if (stdout.includes("in Redis"))
+            expectExit(await act(at === "paxlock" ? "back" : "prepare"), 0);
+          await server.whileStopped(async () => undefined, "SIGKILL");
+        };
+      } else if (fault === "command frozen") {
         await command.freeze();
         await this.#workers.progress();
         expectExit(await act(action), 0);
