@@ -32,7 +32,8 @@ async function holdAcross(
     assert.is(await application.set("lock:job", "first", "PX", 600_000, "NX"), "OK");
     assert.is(await redis.call("DBSIZE"), 1);
     // Redisson starts with such a probe, which must not count as a forgotten lock.
-    assert.match(await application.eval("return 1", 2, "test1", "test2").catch(String), "NOPERM");
+    const probe = await application.eval("return 1", 2, "test1", "test2").catch(String);
+    assert.match(String(probe), "NOPERM");
     await moveAndFinish();
     assert.is(await redis.call("DBSIZE"), 0);
     assert.is(await application.set("lock:job", "second", "NX"), null);
