@@ -130,6 +130,7 @@ class Trial {
     const take = "redis.call('set', KEYS[1], 'me') return redis.call('pexpire', KEYS[1], 600000)";
     assert.is(await this.#ask(0, "EVAL", take, 1, held), 1, title);
     const steps: string[] = [];
+    let previous = "";
     let recover = async (): Promise<unknown> => null;
     let injected = null as Promise<void> | null;
     const inject = async (): Promise<void> => {
@@ -170,8 +171,12 @@ class Trial {
       } else await server.whileStopped(async () => undefined, "SIGKILL");
     };
     const proxies = new Proxies(async (args) => {
-      const step = stepOf(args);
-      if (step === null) return;
+      const kind = stepOf(args);
+      if (kind === null) return;
+      // The users are saved in a transaction. The last save of a pause is the one that changes the saved fence.
+      const step =
+        kind === "MULTI" ? (/^(?:LOAD|WAIT)$/.test(previous) ? "last save" : "save") : kind;
+      previous = kind;
       if (!steps.includes(step)) steps.push(step);
       await this.#beforeStep(step);
       if (step === at) await (injected ??= inject());
