@@ -226,6 +226,9 @@ suite("server/contained-bugs", (test) => {
     const { operation: plan } = shapingPlans(throwing(new BugError("planted")));
     withChanged([specOf("echo"), "plan"], () => () => plan, stops("ECHO 1"));
     ({ node } = new Scene());
-    withBug([specOf("hset"), "run"], stops(`HSET hash field ${POISON}`));
+    withBug(
+      [present(lookup(["hset"]), "the command exists"), "run"],
+      stops(`HSET hash field ${POISON}`),
+    );
   });
 });

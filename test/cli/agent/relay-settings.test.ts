@@ -6,14 +6,13 @@ import { Settings } from "../../../src/cli/agent/settings.ts";
 import { AGENT_COMMAND } from "../../../src/cli/commands/agent.ts";
 import { newAuthority } from "../../../src/cli/init/certificates.ts";
 import { splitOptions } from "../../../src/cli/own-options.ts";
+import { withoutEnvironment } from "../../support/environment.ts";
 import { suite } from "../../support/suite.ts";
 import { withTemporaryDirectory } from "../../support/temporary-directory.ts";
 
-// The agent rejects unknown variables with this prefix. The suite has already read this one.
-delete process.env["PAXLOCK_TEST_RESULTS"];
-
 function settingsOf(...argv: string[]): Settings {
-  return new Settings(splitOptions(["--address", "127.0.0.1:1", ...argv], AGENT_COMMAND));
+  const options = splitOptions(["--address", "127.0.0.1:1", ...argv], AGENT_COMMAND);
+  return withoutEnvironment(() => new Settings(options));
 }
 
 suite("cli/relay-settings", (test) => {
@@ -59,7 +58,7 @@ suite("cli/relay-settings", (test) => {
           settings,
           (next) => {
             writeFileSync(file, next);
-            process.emit("SIGHUP");
+            withoutEnvironment(() => process.emit("SIGHUP"));
             return last;
           },
         ];

@@ -9,19 +9,9 @@ import { STATUS_COMMAND } from "../../../src/cli/commands/status.ts";
 import { loadProcessConfiguration, splitOptions } from "../../../src/cli/own-options.ts";
 import { targetOf, type Target } from "../../../src/cli/connection/target.ts";
 import { clientSettings } from "../../../src/client/options.ts";
+import { withoutEnvironment } from "../../support/environment.ts";
 import { suite } from "../../support/suite.ts";
 import { withTemporaryDirectory } from "../../support/temporary-directory.ts";
-
-/** The test runner's PAXLOCK_TEST_ variables would be rejected as unknown options. */
-function withoutEnvironment<Result>(parse: () => Result): Result {
-  const { env } = process;
-  process.env = {};
-  try {
-    return parse();
-  } finally {
-    process.env = env;
-  }
-}
 
 function target(...argv: readonly string[]): Target {
   return withoutEnvironment(() => targetOf(splitOptions(argv, STATUS_COMMAND)));

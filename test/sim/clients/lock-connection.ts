@@ -167,6 +167,7 @@ export class SimConnection implements LockConnection {
       case "operation":
       case "group":
       case "every-group":
+      case "steps":
       case "page":
         dispatch(this.#host.core, ask, this.defer([], undefined, true));
         break;
