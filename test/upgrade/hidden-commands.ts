@@ -539,6 +539,10 @@ function migration(log: Recorder): void {
   log.command("set lock owner", db);
   change(1, "leaving-redis");
   run({ name: "clear", db, step: 2 });
+  for (const version of [0, 1]) {
+    const action = { name: "clear", db, step: 2 } as const;
+    log.run(guarded({ kind: "migration", tenant: "team", action }, { version }));
+  }
   const records = [
     { key: "lock", ttl: "900", command: "set", args: ["owner"], fieldTtls: [] },
     { key: "hash", ttl: "", command: "hset", args: ["f", "v"], fieldTtls: ["f", "800"] },
