@@ -103,7 +103,7 @@ export class Mirror {
     );
   }
 
-  /** Reads the keys that have changed. The copy is exact if nobody can write them any more. */
+  /** Reads the keys that have changed. The copy is exact once all writers are disconnected. */
   async update(): Promise<void> {
     await this.#invalidations.sync();
     const keys = [...this.#changed];

@@ -349,7 +349,7 @@ export class RelayedConnection implements PipeEvents, Follower {
     await this.#current?.idle();
     if (this.#state === "closed") return;
     this.#relay.surroundings.closed(thrown.message);
-    // After a lost connection, an error could stand for a command that has run.
+    // After a lost connection, the client could take an error as the reply to a command that has run.
     if (!thrown.isLoss)
       this.#write(`-${/^[A-Z]{3,} /.test(thrown.message) ? "" : "ERR "}${thrown.message}\r\n`);
     this.#close();
