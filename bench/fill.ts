@@ -8,8 +8,6 @@ export const OWNER = "tok";
 const COMMANDS_PER_WRITE = 1_000;
 /** The maximum number of commands in flight. */
 const WINDOW = 8 * COMMANDS_PER_WRITE;
-/** Both replies, `+OK` and a null bulk string, have this many bytes. */
-const REPLY_BYTES = 5;
 
 /** Returns the key to which `redis-benchmark` expands `lock:__rand_int__` for this number. */
 export function lockKey(index: number): string {
@@ -32,7 +30,7 @@ export interface Fill {
 
 /**
  * Sends `SET key owner NX PX lease` for each lock over one pipelined connection; resolves once all
- * are answered. Locks held already stay as they are.
+ * are answered. Locks held already stay as they are. A request that an overloaded node refuses is repeated.
  */
 export async function fillLocks({
   port,
@@ -41,14 +39,18 @@ export async function fillLocks({
   owner = () => OWNER,
 }: Fill): Promise<void> {
   const socket = connect({ port, host: "127.0.0.1" });
-  let sent = 0;
-  let answeredBytes = 0;
+  /** The locks of the repeated requests, which follow the first `count`. */
+  const repeated: number[] = [];
+  const indexOf = (request: number): number => repeated[request - count] ?? request;
+  let [sent, answered, rest] = [0, 0, ""];
   const send = (): void => {
-    while (sent < count && sent - answeredBytes / REPLY_BYTES < WINDOW) {
-      const end = Math.min(count, sent + COMMANDS_PER_WRITE);
+    const total = count + repeated.length;
+    while (sent < total && sent - answered < WINDOW) {
+      const end = Math.min(total, sent + COMMANDS_PER_WRITE);
       let text = "";
       for (; sent < end; sent += 1) {
-        text += encodeCommand(["SET", lockKey(sent), owner(sent), "NX", "PX", leaseMs]);
+        const index = indexOf(sent);
+        text += encodeCommand(["SET", lockKey(index), owner(index), "NX", "PX", leaseMs]);
       }
       socket.write(text, "latin1");
     }
@@ -57,11 +59,15 @@ export async function fillLocks({
     await new Promise<void>((resolve, reject) => {
       socket.once("connect", send);
       socket.on("data", (chunk) => {
-        const text = chunk.toString("latin1");
-        // Anything but these letters is an error reply.
-        if (/[^+OK$\-1\r\n]/.test(text)) reject(new Error(`filling: ${text.slice(0, 200)}`));
-        answeredBytes += chunk.length;
-        if (answeredBytes >= count * REPLY_BYTES) resolve();
+        const replies = (rest + chunk.toString("latin1")).split("\r\n");
+        rest = replies.pop() ?? "";
+        for (const reply of replies) {
+          if (reply.startsWith("-TRYAGAIN this node is overloaded"))
+            repeated.push(indexOf(answered));
+          else if (reply !== "+OK" && reply !== "$-1") reject(new Error(`filling: ${reply}`));
+          answered += 1;
+        }
+        if (answered === count + repeated.length) resolve();
         else send();
       });
       socket.once("error", reject);
