@@ -1,7 +1,7 @@
 /** The part of an agent's files that makes it relay to Redis. */
 import type { Files } from "./directory.ts";
 
-/** The name of each file beside the agent's configuration, by the directive that refers to it. */
+/** Maps each directive to the name of its file in the agent's directory. */
 export const RELAY_FILE_NAMES = {
   "relay-ca-cert-file": "relay-ca.pem",
   "relay-cert-file": "relay.pem",
